@@ -38,6 +38,8 @@ pub enum Known {
     Echo,
     /// EXEC.
     Exec,
+    /// FLUSHALL.
+    FlushAll,
     /// FORWARD.
     Forward,
     /// FUNCTION DELETE.

@@ -71,6 +71,9 @@ impl ServerCore {
         {
             return stop_command(&mut self.context, connection, id, args, muted, stop);
         }
+        if matches!(row.run, Run::EveryShard { .. }) && id.is(Known::FlushAll) {
+            self.hold_reply_of_flush(connection, id);
+        }
         match row.run {
             Run::Session(_) => self.run_session(connection, id, args, muted),
             _ => self.run_on_shards(connection, prepared, args, muted),

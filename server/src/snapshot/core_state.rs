@@ -1,6 +1,7 @@
 //! A core's state of snapshots and of loading.
 
 use super::decode::Decoding;
+use super::flush::FlushReplies;
 use super::save::Saving;
 use super::walk::Walk;
 use crate::core::context::CoreContext;
@@ -20,6 +21,7 @@ pub(crate) struct CoreSnapshots {
     pub(super) is_flush_queued: bool,
     /// True while that snapshot runs.
     pub(super) is_saving_flush: bool,
+    pub(super) flush_replies: FlushReplies,
     /// True while clients of this core wait for the end of a short load.
     pub(super) has_load_waits: bool,
     /// True if the walk or the load has more work at once.

@@ -1,12 +1,102 @@
 //! Snapshots after FLUSHALL: an earlier one is cancelled, as its data is outdated. With save points (`save`) a new one replaces
-//! the last file.
+//! the last file, and the reply waits for it.
 
 use super::core_state::CoreSnapshots;
 use super::save::{begin_save, claim_snapshot};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::sessions::Connection;
+use engine::command::table::CommandId;
 use engine::order::ShardId;
+use engine::order::block::Client;
+use runtime::net::ConnId;
 use storage::snapshot::job::{Job, Purpose};
+
+/// A muted place in a client's pipeline just before its FLUSHALL. It holds back the later replies until it is answered.
+#[derive(Clone, Copy)]
+struct Fence {
+    core: ShardId,
+    client: Client,
+}
+
+impl Fence {
+    fn has_flush_ended(self, context: &CoreContext) -> bool {
+        let connection = context
+            .connections
+            .get(ConnId::from_bits(self.client.connection));
+        let place = self.client.place.wrapping_add(1);
+        connection.is_none_or(|connection| connection.pipeline.command(place).is_none())
+    }
+
+    /// On core 0, after the FLUSHALL has run.
+    fn await_snapshot(self, core: &mut ServerCore) {
+        let snapshots = &mut core.snapshot;
+        if !snapshots.has_unsaved_flush(&mut core.context) {
+            self.open(&mut core.context);
+        } else if snapshots.is_flush_queued {
+            snapshots.flush_replies.queued.push(self);
+        } else {
+            snapshots.flush_replies.saving.push(self);
+        }
+    }
+
+    fn open(self, context: &mut CoreContext) {
+        context.tell_unless_parked(self.core, move |core| core.answer(self.client, b""));
+    }
+}
+
+/// The replies to FLUSHALL that wait for a snapshot.
+#[derive(Default)]
+pub(super) struct FlushReplies {
+    /// Those of this core's clients whose command is under way.
+    flushing: Vec<Fence>,
+    /// On core 0: those whose snapshot has not begun.
+    queued: Vec<Fence>,
+    /// On core 0: those whose snapshot is running.
+    saving: Vec<Fence>,
+}
+
+impl FlushReplies {
+    #[inline]
+    pub(super) fn has_due(&self, context: &CoreContext) -> bool {
+        self.flushing
+            .iter()
+            .any(|fence| fence.has_flush_ended(context))
+    }
+
+    /// Passes those whose command has ended to core 0.
+    #[inline]
+    pub(super) fn pass_on(&mut self, context: &mut CoreContext) {
+        self.flushing.retain(|&fence| {
+            let has_ended = fence.has_flush_ended(context);
+            if has_ended {
+                context.tell_one(ShardId(0), move |core| fence.await_snapshot(core));
+            }
+            !has_ended
+        });
+    }
+}
+
+impl ServerCore {
+    /// Lets the reply to the FLUSHALL that runs next wait for its snapshot, as a kill would bring the keys back until then.
+    #[cold]
+    pub(crate) fn hold_reply_of_flush(&mut self, connection: &mut Connection, id: CommandId) {
+        let settings = &self.context.settings;
+        // With an AOF no start reads the snapshot, and during DEBUG PAUSE-CRON none is written.
+        if settings.snapshot.save.0.is_empty()
+            || settings.append_only.appendonly
+            || self.cron.paused
+        {
+            return;
+        }
+        let (core, client) = (self.context.me(), connection.next_client());
+        connection.pipeline.wait(id, true);
+        self.snapshot
+            .flush_replies
+            .flushing
+            .push(Fence { core, client });
+    }
+}
 
 impl CoreSnapshots {
     /// Checks whether FLUSHALL ran on this shard since the last call, and replaces the snapshot if so.
@@ -61,7 +151,14 @@ fn save_flushed(core: &mut ServerCore) {
     };
     core.snapshot.is_flush_queued = false;
     core.snapshot.is_saving_flush = true;
+    let replies = &mut core.snapshot.flush_replies;
+    replies.saving.append(&mut replies.queued);
     let job = Job::dump(Purpose::Foreground, &context.settings);
-    let ended = |core: &mut ServerCore, _| core.snapshot.is_saving_flush = false;
+    let ended = |core: &mut ServerCore, _| {
+        core.snapshot.is_saving_flush = false;
+        for fence in std::mem::take(&mut core.snapshot.flush_replies.saving) {
+            fence.open(&mut core.context);
+        }
+    };
     begin_save(context, claim, job, |_| (), ended);
 }

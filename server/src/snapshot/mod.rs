@@ -29,8 +29,11 @@ use storage::snapshot::load::Loader;
 pub(crate) const MODULE: Module = Module {
     background: |core| core.snapshot.run_slice(&mut core.context),
     periodic: |core| save_points::check_save_points(&mut core.context),
-    before_clients: |core| core.snapshot.end_load_waits(&mut core.context),
-    has_work: |core| core.snapshot.has_more,
+    before_clients: |core| {
+        core.snapshot.end_load_waits(&mut core.context);
+        core.snapshot.flush_replies.pass_on(&mut core.context);
+    },
+    has_work: |core| core.snapshot.has_more || core.snapshot.flush_replies.has_due(&core.context),
     deadline: |core| match core.snapshot.has_load_waits {
         true => Some(SteadyMillis(core.context.steady.0 + 1)),
         false => core.snapshot.next_walk(&core.context),

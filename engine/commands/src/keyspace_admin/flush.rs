@@ -3,7 +3,7 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
-use engine::command::head::{Head, Merge, Needs, Removes, Route, Undo, WriteEffect};
+use engine::command::head::{Head, Known, Merge, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Join, Run};
 use engine::command::syntax::Check;
 use engine::command::traits::Databases;
@@ -28,6 +28,7 @@ pub(super) const FLUSHDB: Command = row(
 pub(super) const FLUSHALL: Command = row(
     Head::write("flushall", Needs::Nothing, Route::Everywhere(Merge::First))
         .effect(EFFECT)
+        .known_as(Known::FlushAll)
         .databases(Databases::All),
     "O(N) with N keys in all databases",
     "Deletes all keys in all databases",
