@@ -195,13 +195,18 @@ fn flushed_keys_do_not_return(seed: u64) {
     let mut run = Run::new(seed, &[("rdb-key-save-delay", "20000")]);
     let other = one_of(&mut run.dice, &["PING", "BGSAVE", "BGREWRITEAOF"]);
     run.ask(&["MSET key old a 1 b 1", "SAVE", other]);
-    let flushes: [&[&str]; 3] = [
+    let flushes: [&[&str]; 4] = [
+        &["FLUSHALL"],
         &["FLUSHALL"; 20],
         &["MULTI", "FLUSHALL", "EXEC"],
         &["EVAL \"redis.call('flushall')\" 0"],
     ];
     let flush = one_of(&mut run.dice, &flushes);
     run.ask(flush);
+    if flush[0] == "FLUSHALL" && run.dice.below(4) > 0 {
+        assert_eq!(run.restarted(&[]).ask(&["DBSIZE"]), ":0\r\n");
+        return;
+    }
     run.client.send("SHUTDOWN NOSAVE");
     let shutdown = &run.server.process.shutdown;
     run.server
