@@ -227,7 +227,7 @@ impl NetOps {
     }
 
     /// Queues `buf` for sending and returns it by `Sent` once it was sent. Empty buffers, and buffers for a connection that is
-    /// closing, are dropped.
+    /// closing, are dropped. Small buffers of a backlog are joined, and share one event.
     pub fn send(&mut self, conn: ConnId, buf: Vec<u8>) {
         self.queue(conn, Parcel::Buffer(buf));
     }

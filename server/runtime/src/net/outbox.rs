@@ -15,6 +15,11 @@ use super::kernel::Span;
 /// Largest number of bytes in one send, because the result is an `i32`.
 const SEND_MOST: usize = 1 << 30;
 
+/// Number of waiting buffers from which further ones are packed.
+const PACKED_FROM: usize = 2;
+/// Largest number of bytes in buffers that are joined.
+const JOINED_MOST: usize = 16 << 10;
+
 /// A buffer to send, which may refer to further bytes.
 pub(super) enum Parcel {
     Buffer(Vec<u8>),
@@ -102,12 +107,31 @@ impl Outbox {
     #[inline]
     pub(super) fn push(&mut self, parcel: Parcel) -> bool {
         if self.flight.is_some() {
-            self.waiting_bytes += parcel.len();
-            self.waiting.push_back(parcel);
+            self.add_waiting(parcel);
             return false;
         }
         self.flight = Some(Flight::new(parcel));
         true
+    }
+
+    /// Limits count the bytes of a backlog, so it must not keep the spare capacity of reused buffers.
+    fn add_waiting(&mut self, mut parcel: Parcel) {
+        self.waiting_bytes += parcel.len();
+        if self.waiting.len() >= PACKED_FROM {
+            let buf = match (&mut parcel, self.waiting.back_mut()) {
+                (Parcel::Buffer(buf), Some(Parcel::Buffer(last)))
+                    if last.len() + buf.len() <= JOINED_MOST =>
+                {
+                    return last.extend_from_slice(buf);
+                }
+                (Parcel::Buffer(buf), _) => buf,
+                (Parcel::Gather(gather), _) => gather.replies.buffer_mut(),
+            };
+            if buf.capacity() > 2 * buf.len() {
+                buf.shrink_to_fit();
+            }
+        }
+        self.waiting.push_back(parcel);
     }
 
     /// Bytes of the next send, from the current buffer. Invariant: the kernel has completed the former send.
@@ -248,5 +272,22 @@ mod tests {
         outbox.forget_flight();
         assert_eq!(outbox.unsent(), 0);
         assert_eq!(outbox.advance(1), None);
+    }
+
+    #[test]
+    fn a_backlog_takes_memory_in_proportion_to_its_bytes() {
+        const CAPACITY: usize = 100_000;
+        for len in [1, 30, 9000, 20_000] {
+            let mut outbox = Outbox::default();
+            for _ in 0..500 {
+                let mut buf = Vec::with_capacity(CAPACITY);
+                buf.resize(len, 1);
+                outbox.push(Parcel::Buffer(buf));
+            }
+            assert_eq!(outbox.unsent(), 500 * len);
+            let buffers = outbox.waiting.into_iter().map(Parcel::into_buffer);
+            let memory: usize = buffers.map(|buf| buf.capacity()).sum();
+            assert!(memory <= 2 * 500 * len + PACKED_FROM * CAPACITY, "{len}");
+        }
     }
 }
