@@ -16,6 +16,8 @@ use crate::ordered::OrderedMap;
 
 /// Most links whose keys a write locks one by one. With more, it takes one lock for all tied keys on each shard.
 const MOST_FOLLOWED_LINKS: usize = 16;
+/// The same limit for the number of keys in these links.
+const MOST_FOLLOWED_KEYS: usize = 128;
 /// Size of the filter. With 10,000 sources, 4 % of the other keys pass it.
 const FILTER_BITS: usize = 1 << 18;
 
@@ -136,7 +138,7 @@ impl LinkDirectory {
     }
 
     /// Follows the links from `keys`: a write unblocks a command, which may fill its target, which may unblock the next command.
-    /// A script may write to any key that it has locked, declared or not. `None` if the links are too many.
+    /// A script may write to any key that it has locked, declared or not. `None` if the links or their keys are too many.
     pub(super) fn follow(&self, keys: &[LockKey], is_script: bool) -> Option<Reached> {
         let graph = self.read();
         let mut filled = Set::default();
@@ -152,7 +154,8 @@ impl LinkDirectory {
                 if followed.contains(number) {
                     continue;
                 }
-                if followed.len() == self.most_followed {
+                let further_keys = locks.len() - keys.len() + link.sources.len();
+                if followed.len() == self.most_followed || further_keys > MOST_FOLLOWED_KEYS {
                     return None;
                 }
                 followed.push(*number);

@@ -186,6 +186,7 @@ impl Participant {
         };
         // A key that is named twice counts at its first place.
         keys.sort_unstable_by_key(|key| (args.at(*key), *key));
+        let by_name = keys.to_vec();
         keys.dedup_by_key(|key| args.at(*key));
         keys.sort_unstable();
         debug_assert!(!keys.is_empty(), "a command is blocked on at least one key");
@@ -204,6 +205,7 @@ impl Participant {
             caller: asker.caller,
             args: words,
             sources,
+            by_name,
             target,
             is_local,
         };
@@ -330,12 +332,7 @@ impl Participant {
         now: UnixMillis,
     ) -> Option<Seat> {
         let value = self.value_at(name, now);
-        let is_ready = |waiter: &Waiter| {
-            let args = waiter.args.as_args();
-            let mut keys = waiter.sources.iter();
-            let key = keys.find(|key| args.at(key.at) == &*name.key);
-            key.is_some_and(|key| (waiter.ready)(&args, key.at, value, now))
-        };
+        let is_ready = |waiter: &Waiter| waiter.is_ready(&name.key, value, now);
         let waiting = &self.shard.waiting;
         let mut line = waiting.line_at(name, *from, value.is_none(), is_ready)?;
         let seat = line.find(|seat| !self.would_lose_elements(&seat.waiter))?;

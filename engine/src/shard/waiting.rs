@@ -111,6 +111,8 @@ pub struct Waiter {
     pub args: OwnedArgs,
     /// The keys on which it is blocked, without duplicates. Keys of other shards are among them.
     pub sources: Vec<WaiterKey>,
+    /// The indices of these keys among the words, with duplicates, in the order of their names.
+    pub by_name: Vec<usize>,
     /// The key to which it moves an element.
     pub target: Option<WaiterKey>,
     /// True if a shard serves it without a transaction under any placement. Then all its keys are in one partition.
@@ -126,6 +128,21 @@ impl Waiter {
     /// True if it needs more than one key.
     pub fn has_several_keys(&self) -> bool {
         self.sources.len() > 1 || self.target.is_some()
+    }
+
+    /// True if `value` at `key` can serve it. XREAD may name a key several times, with different ids.
+    pub(crate) fn is_ready(
+        &self,
+        key: &[u8],
+        value: Option<ValueRef<'_>>,
+        now: UnixMillis,
+    ) -> bool {
+        let args = self.args.as_args();
+        let first = self.by_name.partition_point(|at| args.at(*at) < key);
+        self.by_name[first..]
+            .iter()
+            .take_while(|at| args.at(**at) == key)
+            .any(|at| (self.ready)(&args, *at, value, now))
     }
 
     fn name(&self, key: WaiterKey) -> KeyRef<'_> {
@@ -507,6 +524,7 @@ mod tests {
                     partition: Partition(0),
                 })
                 .collect(),
+            by_name: (0..keys.len()).collect(),
             target: None,
             is_local: false,
         }

@@ -172,12 +172,8 @@ fn ready(args: &Args<'_>, key: usize, value: Option<ValueRef<'_>>, _: UnixMillis
     let Ok(options) = ReadOptions::parse(args, Reader::Anybody) else {
         return false;
     };
-    // A client waits only once for a key that is named twice, so all its ids are checked.
-    let same = options
-        .keys()
-        .filter(|other| args.at(*other) == args.at(key));
-    let mut positions = same.filter_map(|key| options.position(args, key, Reader::Anybody).ok());
-    positions.any(|position| match position {
+    let position = options.position(args, key, Reader::Anybody);
+    position.is_ok_and(|position| match position {
         Position::After(id) => stream.has_entries_after(id),
         Position::Last => stream.last_entry_id().is_some(),
         Position::End | Position::New => false,
