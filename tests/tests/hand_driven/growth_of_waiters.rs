@@ -176,11 +176,39 @@ impl Scene<'_> {
     }
 }
 
+/// The cost of a write that does not serve the reader of so many streams.
+fn cost_beside_streams(shards: u16, streams: usize, meter: &dyn Fn() -> u64) -> u64 {
+    let mut server = HandDriven::new(shards, Settings::default());
+    let (reader, writer) = (server.connect(), server.connect());
+    let keys = Vec::from_iter((0..streams).rev().map(|number| format!("s{number}")));
+    let wait = format!(
+        "XREAD BLOCK 0 STREAMS {} s0 {}50",
+        keys.join(" "),
+        "99 ".repeat(streams)
+    );
+    assert_eq!(server.ask(reader, &wait), "");
+    let costs = (1..=SAMPLES).map(|id| {
+        let before = meter();
+        server.ask(writer, &format!("XADD s0 {id} early 1"));
+        meter() - before
+    });
+    let cost = costs.min().unwrap();
+    server.ask(writer, "XADD s0 51 job 1");
+    assert!(server.take_text(reader).contains("job"));
+    cost
+}
+
 fn check_all(meter: &dyn Fn() -> u64) {
     let wanted = std::env::var("GROWTH_CASES").unwrap_or_default();
     let is_wanted = |case: &&Case| wanted.split(',').any(|text| case.wait.contains(text));
     let mut faults = Vec::new();
     for shards in [1, 16] {
+        let [few, many] = [200, 2000].map(|streams| cost_beside_streams(shards, streams, meter));
+        if many > few * 3 / 2 + 4096 {
+            faults.push(format!(
+                "keys of a wait on {shards} shards: from {few} to {many}"
+            ));
+        }
         let server = &mut HandDriven::new(shards, Settings::default());
         let clients = &mut Vec::from_iter((0..10 * FEW + 2).map(|_| server.connect()));
         for case in CASES.iter().filter(is_wanted) {
