@@ -270,6 +270,7 @@ pub(super) fn release_invalidations(context: &mut CoreContext) {
 impl Connection {
     /// Queues an invalidation message.
     pub(super) fn push_stale(&mut self, stale: &Stale, cause: Cause) {
+        self.note_overtaking(stale);
         // The other end of a link tells pushes from replies in both protocols.
         let protocol = if self.forwarding.is_link() {
             Protocol::Resp3

@@ -9,6 +9,7 @@
 //! - An invalidation is sent after the replies to all requests that the client had sent when its core received the
 //!   invalidation. The reply to an earlier read may have the old value and must not arrive after the message. The only
 //!   exception is a blocked command: its reply is not waited for, unless that command caused the invalidation.
+//!   After a blocked read the invalidations of its keys are repeated.
 //! - An invalidation leaves the shard together with the writer's reply, or earlier.
 //! - All shards know a client's prefix before the client gets the reply to CLIENT TRACKING.
 
@@ -20,6 +21,7 @@ pub mod invalidation;
 pub(crate) mod limit;
 pub mod listeners;
 pub(crate) mod moved;
+mod overtaking;
 pub mod redirect;
 pub mod shared;
 pub mod tracked;

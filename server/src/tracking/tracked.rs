@@ -1,6 +1,7 @@
 //! Options with which a connection tracks keys (CLIENT TRACKING).
 
 use super::delivery::Stale;
+use super::overtaking::Overtaking;
 use engine::session::client::tracking::Mode;
 
 /// The client that receives the invalidations instead (REDIRECT).
@@ -17,6 +18,8 @@ pub struct Redirect {
 pub struct Tracked {
     /// Redirected invalidations that wait until the client's stand-in has sent the earlier ones.
     pub(super) held: Vec<Stale>,
+    /// Invalidations to repeat after the reply to a blocked read.
+    pub(super) overtaking: Option<Box<Overtaking>>,
     /// Keys for which it gets invalidations.
     pub(super) mode: Mode,
     /// Approximate memory of the prefixes of `mode` in bytes.
@@ -39,6 +42,7 @@ impl Tracked {
                 _ => 0,
             },
             held: Vec::new(),
+            overtaking: None,
             mode,
             no_loop,
             redirect,

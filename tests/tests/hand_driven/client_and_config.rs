@@ -251,3 +251,19 @@ fn replies_can_be_turned_off_and_skipped() {
     assert_eq!(ask(&mut server, first, "client reply on"), "+OK\r\n");
     assert_eq!(ask(&mut server, first, "ping c"), "$1\r\nc\r\n");
 }
+
+#[test]
+fn an_outdated_reply_to_a_blocked_read_is_followed_by_an_invalidation() {
+    for mode in ["", "BCAST"] {
+        for (cores, change) in [(1, "XADD s 2 f v"), (1, "FLUSHALL"), (3, "DEL s")] {
+            let mut server = HandDriven::new(cores, Settings::default());
+            let (reader, writer) = (server.connect(), server.connect());
+            server.ask(reader, &format!("HELLO 3\r\nCLIENT TRACKING ON {mode}"));
+            assert_eq!(server.ask(reader, "XREAD BLOCK 0 STREAMS s 0"), "");
+            server.ask(writer, &format!("XADD s 1 f first\r\n{change}"));
+            let text = server.take_text(reader);
+            let (_, later) = text.split_once("first").expect("the reader is served");
+            assert!(later.contains("invalidate"), "{mode} {change}: {text}");
+        }
+    }
+}

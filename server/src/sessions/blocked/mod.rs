@@ -226,6 +226,7 @@ impl CoreSessions {
             return;
         };
         if let Some(blocked) = connection.blocked.take_if(|blocked| blocked.place == place) {
+            connection.repeat_overtaking();
             // Only another core can have served it at a later logical time.
             if context.engine.active().len() > 1 {
                 connection.pipeline.served();
