@@ -22,6 +22,15 @@ fn key(random: &mut Random) -> String {
     format!("k{}", random.next_u64() % KEYS)
 }
 
+/// The command whose reply is cached for `key`. The names of streams begin with `s`.
+fn read_of(key: &str) -> String {
+    if key.starts_with('s') {
+        format!("XREAD STREAMS {key} 0")
+    } else {
+        format!("GET {key}")
+    }
+}
+
 fn keys(random: &mut Random) -> Vec<String> {
     let count = random.next_u64() % 4 + 1;
     (0..count).map(|_| key(random)).collect()
@@ -45,6 +54,7 @@ impl Cache {
                     let keys = reads.next().expect("each command has a reply");
                     let values: &[Reply] = match reply.elements() {
                         [] => std::slice::from_ref(&reply),
+                        _ if matches!(reply, Reply::Map(_)) => std::slice::from_ref(&reply),
                         elements => elements,
                     };
                     self.values
@@ -87,6 +97,11 @@ fn read_some(client: &mut Client, random: &mut Random, cache: &mut Cache) {
                 reads.extend(std::iter::repeat_n(Vec::new(), keys.len() + 1));
                 reads.push(keys);
             }
+            6 => {
+                let stream = format!("s{}", keys[0]);
+                client.queue(&read_of(&stream));
+                reads.push(vec![stream]);
+            }
             3..6 => {
                 client.queue(&format!("MGET {}", keys.join(" ")));
                 reads.push(keys);
@@ -110,6 +125,7 @@ fn write_some(client: &mut Client, random: &mut Random) {
             1..4 => format!("SET {one} {value} PX 2"),
             4..8 => format!("RENAME {one} {other}"),
             8..20 => format!("MSET {one} {value} {other} {value}"),
+            20..28 => format!("XADD s{one} MAXLEN 1 * field {value}"),
             _ => format!("SET {one} {value}"),
         });
     }
@@ -121,9 +137,7 @@ fn compare(client: &mut Client, truth: &mut Client, cache: &mut Cache) {
     let replies = client.queue("PING").flush_with_pushes();
     cache.take(vec![Vec::new()], replies.expect("the server answers"));
     for (key, cached) in &cache.values {
-        let there = truth
-            .ask(&format!("GET {key}"))
-            .expect("the server answers");
+        let there = truth.ask(&read_of(key)).expect("the server answers");
         let is_same = there == *cached || (there.is_null() && cached.is_null());
         assert!(
             is_same,
@@ -157,6 +171,7 @@ fn no_cache_is_stale(mode: &str) {
                     let (mut client, mut truth) = (connect(), connect());
                     let (mut random, mut cache) = (Random::new(number as u64), Cache::default());
                     client.ask("HELLO 3").expect("the server answers");
+                    truth.ask("HELLO 3").expect("the server answers");
                     let tracks = client.ask(&format!("CLIENT TRACKING ON {mode}"));
                     assert!(tracks.expect("the server answers").is_ok());
                     for _ in 0..ROUNDS {
