@@ -455,8 +455,8 @@ fn hold_back(
     reason: Hold,
 ) {
     let row = table().row(id);
-    let may_block =
-        matches!(row.run, Run::Blocking(waits) if late_pop::may_block(row, waits, args));
+    let may_block = !connection.transaction.is_open()
+        && matches!(row.run, Run::Blocking(waits) if late_pop::may_block(row, waits, args));
     connection.input.hold_back(args, may_block);
     connection.options.repeat_command(muted);
     connection.hold = reason;

@@ -34,7 +34,8 @@ impl Connection {
     /// True if the held command of a client that has closed its sending side must be dropped, as Redis does. It could take a job
     /// that no worker receives, or run twice, as the client repeats it on a new connection.
     fn has_given_up(&self, now: SteadyMillis) -> bool {
-        self.hold.is_for_others() && self.input.holds_blocking_request()
+        // After other holds, `late_pop` finds out whether the command would have blocked.
+        matches!(self.hold, Hold::Pause | Hold::Forwarding) && self.input.holds_blocking_request()
             || self.hold == Hold::Pause && self.idle(now) >= GIVEN_UP_AFTER
     }
 }

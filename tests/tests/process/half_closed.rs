@@ -404,3 +404,22 @@ fn a_pause_of_all_commands_stays_so_and_lets_replicas_acknowledge() {
     assert_eq!(flush(&mut writer)[1].number(), Some(1));
     assert!(operator.is_silent_for(Duration::from_millis(50)));
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_pop_that_waits_for_eviction_does_not_end_its_pipeline() {
+    let options = ["--maxmemory", "20mb", "--maxmemory-policy", "volatile-lru"];
+    let server = Server::with_options(4, &options);
+    let rounds = (0..100).map(|key| {
+        format!("RPUSH q a\r\nSETRANGE {key} 1000000 x\r\nEXPIRE {key} 999\r\nBLPOP q 1\r\nCOPY {key} c{key}\r\n")
+    });
+    let input = Vec::from_iter(rounds).concat() + "PING\r\n";
+    // No pop finds the queue empty, even if a push is refused.
+    ask(
+        &mut connect(server.address()),
+        &format!("RPUSH q{}", " a".repeat(300)),
+    );
+    for _ in 0..3 {
+        assert!(answers(server.address(), input.as_bytes()).ends_with(b"+PONG\r\n"));
+    }
+}
