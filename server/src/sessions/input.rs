@@ -810,6 +810,11 @@ fn is_too_far_ahead(context: &CoreContext, connection: &Connection) -> bool {
             Hold::Closing => false,
             // A close arrives only after all input before it. Until then a worker that has left would take a job.
             _ if connection.awaits_element(context) => is_input_exhausted(context),
+            // The writes of a client that has given up would run. But a pause must not get a bulk load closed for its input.
+            Hold::Pause => {
+                waiting as u64 > context.settings.memory.client_query_buffer_limit / 2
+                    || is_input_exhausted(context)
+            }
             _ => !(connection.input.reads_last && connection.has_to_read()),
         }
 }

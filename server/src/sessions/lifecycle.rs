@@ -320,13 +320,13 @@ impl ServerCore {
         }
     }
 
-    /// Reads the sockets again that were paused before their clients' commands began to wait for an element.
+    /// Reads the sockets again that were paused before their clients' commands began to wait for an element or a pause.
     fn resume_waiting_workers(&mut self) {
         let context = &mut self.context;
-        let paused = context
-            .connections
-            .active()
-            .filter(|client| client.input.is_paused() && client.awaits_element(context));
+        let paused = context.connections.active().filter(|client| {
+            client.input.is_paused()
+                && (client.hold == Hold::Pause || client.awaits_element(context))
+        });
         for conn in Vec::from_iter(paused.map(|client| client.conn)) {
             context.make_ready(conn);
         }

@@ -101,3 +101,18 @@ fn a_client_that_waits_for_a_busy_core_does_not_time_out() {
     server.settle();
     assert_eq!(server.take_text(client), ":0\r\n");
 }
+
+#[test]
+fn writes_that_are_given_up_during_a_pause_do_not_run() {
+    for writes in [1, 100] {
+        let mut server = HandDriven::new(2, Settings::default());
+        let (operator, writer) = (server.connect(), server.connect());
+        server.ask(operator, "CLIENT PAUSE 50000 WRITE");
+        let write = format!("RPUSH jobs {}", "x".repeat(30_000));
+        (0..writes).for_each(|_| assert_eq!(server.ask(writer, &write), ""));
+        server.pass(500);
+        server.end_input(writer);
+        server.ask(operator, "CLIENT UNPAUSE");
+        assert_eq!(server.ask(operator, "LLEN jobs"), ":0\r\n", "{writes}");
+    }
+}
