@@ -26,6 +26,8 @@ pub enum Paused {
 pub enum Reason {
     /// CLIENT PAUSE.
     Client,
+    /// CLIENT PAUSE waits for earlier writes. Its time counts from their end.
+    EarlierWrites,
     /// Graceful shutdown: the process ends when the replicas have received all data.
     Shutdown,
     /// Failover: a replica takes over when it has received all data.
@@ -45,7 +47,9 @@ struct Period {
 /// Pauses for all reasons.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pause {
-    periods: [Period; 4],
+    periods: [Period; 5],
+    /// Number of commands that need the pause for [`Reason::EarlierWrites`].
+    preparing: u32,
 }
 
 impl Pause {
@@ -102,6 +106,25 @@ impl CoreSessions {
 }
 
 impl ServerCore {
+    /// Holds writes until the matching call of [`ServerCore::end_pause_preparation`].
+    pub(crate) fn begin_pause_preparation(&mut self) {
+        self.sessions.pause.preparing += 1;
+        self.sessions.begin_pause(
+            &mut self.context,
+            Reason::EarlierWrites,
+            SteadyMillis::NEVER,
+            Paused::Writes,
+        );
+    }
+
+    pub(crate) fn end_pause_preparation(&mut self) {
+        let pause = &mut self.sessions.pause;
+        pause.preparing = pause.preparing.saturating_sub(1);
+        if pause.preparing == 0 {
+            self.end_pause(Reason::EarlierWrites);
+        }
+    }
+
     /// Ends the pause for this reason, if there is one. Held clients continue unless another pause holds them.
     pub fn end_pause(&mut self, reason: Reason) {
         self.sessions.pause.periods[reason as usize] = Period::default();

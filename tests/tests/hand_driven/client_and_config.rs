@@ -267,3 +267,19 @@ fn an_outdated_reply_to_a_blocked_read_is_followed_by_an_invalidation() {
         }
     }
 }
+
+#[test]
+fn the_time_of_a_pause_counts_from_its_reply() {
+    let (mut server, [operator, writer, _]) = server();
+    server.hang(Some(2));
+    assert_eq!(server.ask(operator, "CLIENT PAUSE 400 WRITE"), "");
+    server.pass(600);
+    assert_eq!(server.ask(writer, "SET key 1"), "");
+    server.hang(None);
+    server.settle();
+    assert_eq!(server.take_text(operator), "+OK\r\n");
+    server.pass(200);
+    assert_eq!(server.take_text(writer), "");
+    server.pass(300);
+    assert_eq!(server.take_text(writer), "+OK\r\n");
+}

@@ -73,7 +73,8 @@ fn pause(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
         }
         _ => return Err(CommandError::subcommand_syntax("CLIENT", args.at(1))),
     };
-    let until = moment(args.at(2), timeout_start())?;
+    let millis = timeout(args.at(2))?;
+    let until = end_after(millis);
     if !call.core.sessions.pause.is_for(Reason::Client, until) {
         *call.core.context.process.records.paused_by.lock() = call.connection.identity();
     }
@@ -87,23 +88,43 @@ fn pause(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
         return Ok(call.on_all_cores(begin));
     }
     // The reply promises that no more writes are applied.
-    close_gate(context, Stopped::Writes, begin, move |core| {
+    let close = move |core: &mut ServerCore| {
+        begin(core);
+        core.begin_pause_preparation();
+    };
+    close_gate(context, Stopped::Writes, close, move |core| {
         core.context
             .lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
-                core.context
-                    .unlock_everything(locks, |_| None, move |core| core.reply_ok(waiting));
+                let until = end_after(millis);
+                let renew = move |core: &mut ServerCore| {
+                    core.sessions
+                        .begin_pause(&mut core.context, Reason::Client, until, what);
+                    core.end_pause_preparation();
+                };
+                core.context.ask_each(renew, move |core, _| {
+                    // The reply does not wait for the release, as a slow read behind the locks would use up the pause.
+                    core.context.unlock_everything(locks, |_| None, |_| ());
+                    core.reply_ok(waiting);
+                });
             });
     });
     Ok(Answered::Later)
 }
 
-/// Converts a timeout in milliseconds to the end of the pause. For 0 the end is in the past, so no new pause starts.
-fn moment(word: &[u8], now: SteadyMillis) -> Result<SteadyMillis, CommandError> {
+/// Parses a timeout in milliseconds.
+fn timeout(word: &[u8]) -> Result<i64, CommandError> {
     let wrong = CommandError::new("ERR timeout is not an integer or out of range");
     match integer(word).map_err(|_| wrong)? {
         ..0 => Err(CommandError::new("ERR timeout is negative")),
-        0 => Ok(SteadyMillis(0)),
-        millis => Ok(SteadyMillis(now.0.saturating_add(millis))),
+        millis => Ok(millis),
+    }
+}
+
+/// The end of a pause that begins now. For 0 it is in the past, so no new pause starts.
+fn end_after(millis: i64) -> SteadyMillis {
+    match millis {
+        0 => SteadyMillis(0),
+        _ => SteadyMillis(timeout_start().0.saturating_add(millis)),
     }
 }
 
