@@ -776,7 +776,8 @@ fn request_limits(context: &CoreContext, connection: &Connection) -> RequestLimi
 /// Disconnects a client if its buffered input exceeds `client-query-buffer-limit`. Stops reading from a held client that
 /// sends too fast.
 fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
-    let waiting = connection.input.waiting();
+    let queue = connection.transaction.queue();
+    let waiting = connection.input.waiting() + queue.map_or(0, |queue| queue.input_bytes);
     // A link carries the requests of many clients.
     let of_others = usize::from(connection.forwarding.is_link()) * MAX_LINK_BYTES;
     if waiting.saturating_sub(of_others) as u64 > context.settings.memory.client_query_buffer_limit

@@ -283,3 +283,16 @@ fn the_time_of_a_pause_counts_from_its_reply() {
     server.pass(300);
     assert_eq!(server.take_text(writer), "+OK\r\n");
 }
+
+#[test]
+fn the_queue_of_multi_counts_for_the_limit_of_input() {
+    let (mut server, [client, ..]) = server();
+    server.ask(client, "CONFIG SET client-query-buffer-limit 1mb");
+    let writes = format!("SET key {}\r\n", "x".repeat(30_000)).repeat(20);
+    for lines in ["MULTI", &writes, "EXEC", "MULTI", &writes] {
+        server.ask(client, lines);
+    }
+    assert!(server.is_open(client));
+    server.ask(client, &writes);
+    assert!(!server.is_open(client));
+}

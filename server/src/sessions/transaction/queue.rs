@@ -30,6 +30,8 @@ pub(crate) struct Queue {
     /// Database of the last queued SELECT, if the permissions of the client are checked.
     pub(crate) selected: Option<DbIndex>,
     bytes: usize,
+    /// Size for `client-query-buffer-limit`: as in Redis, each argument and a pointer to it.
+    pub(crate) input_bytes: usize,
     any_flags: Flags,
     common_flags: Flags,
 }
@@ -63,6 +65,7 @@ impl Default for Queue {
             has_failed: false,
             selected: None,
             bytes: 0,
+            input_bytes: 0,
             any_flags: Flags::empty(),
             common_flags: Flags::all(),
         }
@@ -86,6 +89,7 @@ impl Queue {
         }
         let mut args = spares.args.pop().unwrap_or_default();
         args.assign(words);
+        self.input_bytes += words.iter().map(|word| word.len() + 8).sum::<usize>();
         self.bytes += args.allocated() + size_of::<QueuedCommand>();
         self.commands.push(QueuedCommand {
             command: prepared.command.id,
