@@ -106,9 +106,13 @@ fn sends_too_much(mut meeting: Meeting<'_>) {
     let limit = one_of(meeting.dice, &limits);
     meeting.set(limit);
     let start = "*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$9000000\r\n";
-    meeting
-        .client
-        .send(&(start.to_owned() + &"x".repeat(2_500_000)));
+    let input = if meeting.dice.below(2) == 0 {
+        start.to_owned() + &"x".repeat(2_500_000)
+    } else {
+        let write = format!("\r\nSET key {}", "x".repeat(25_000));
+        "MULTI".to_owned() + &write.repeat(100)
+    };
+    meeting.client.send(&input);
     meeting.await_close();
     assert_eq!(meeting.operator.ask("EXISTS key"), ":0\r\n");
 }
