@@ -9,6 +9,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use crate::sessions::budgets::Buffer;
+use crate::sessions::lifecycle::CHECKED_AFTER_BYTES;
 use crate::sessions::relocation::end_stand_in;
 use engine::effect::message::Message;
 use engine::resp::reply::{Protocol, ReplyWriter};
@@ -21,10 +22,6 @@ const FULL_QUEUE_BYTES: usize = 16 << 20;
 
 /// Delay from which messages count as held back by a slow command.
 const LATE_AFTER: Duration = Duration::from_millis(20);
-
-/// Bytes of output after which a delivery applies the limits of clients. At the end of the tick it would be too late: each
-/// subscriber would have a copy of the whole queue.
-const CHECKED_AFTER_BYTES: usize = 2 << 20;
 
 /// Bytes of further copies of late messages that all cores exempt from the limits of clients. The first copy on a core takes the
 /// place of the queued message.

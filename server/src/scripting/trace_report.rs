@@ -62,12 +62,7 @@ fn publish_observed(
         None => ClientIdentity::default(),
     };
     for call in &observed.monitored {
-        core.monitoring.show_script_command(
-            &mut core.context,
-            served.as_deref_mut(),
-            &client,
-            call,
-        );
+        core.show_script_command(served.as_deref_mut(), &client, call);
     }
     for command in &observed.audited {
         audit::log(&format!("{command} in a script"), &client);

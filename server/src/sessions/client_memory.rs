@@ -242,7 +242,13 @@ impl ServerCore {
         client_sizes.publish(me, &self.sessions.by_size);
         while client_sizes.total() > limit {
             match (client_sizes.largest(me), self.sessions.by_size.largest()) {
-                (Some(core), Some((_, conn))) if core == me => self.evict_client(conn),
+                (Some(core), Some((_, conn))) if core == me => {
+                    // A client whose command is running is evicted at the end of the tick.
+                    if self.context.connections.get(conn).is_none() {
+                        return;
+                    }
+                    self.evict_client(conn);
+                }
                 (Some(core), _) if core != me => {
                     // An empty message is enough: the other core processes it and checks its clients afterwards.
                     return self.context.tell_one(core, |_| ());

@@ -35,6 +35,8 @@ pub(crate) struct CoreSessions {
     pub(super) by_size: ClientsBySize,
     /// Use of the budgets that all clients share.
     pub(super) buffers: CoreBuffers,
+    /// Bytes of pushes since they last caused a check of the limits.
+    pub(super) unchecked_pushes: usize,
     /// Recent maximum sizes of clients' buffers, for INFO.
     pub(crate) peaks: Peaks,
     /// No client to which `timeout` applies has been silent since before this time.

@@ -124,8 +124,7 @@ impl ServerCore {
     fn inform_observers(&mut self, connection: &mut Connection, id: CommandId, args: &Args<'_>) {
         // EXEC is reported to MONITOR clients after its commands, when all of them have finished.
         if self.monitoring.is_active && !connection.transaction.is_running() {
-            self.monitoring
-                .show_command(&mut self.context, connection, id, args);
+            self.show_command(connection, id, args);
         }
         if matches!(table().row(id).run, Run::Script) {
             // The script may have become slow.

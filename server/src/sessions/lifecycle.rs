@@ -23,6 +23,10 @@ use std::time::Duration;
 /// send closes its sending side at once.
 pub(crate) const GIVEN_UP_AFTER: Duration = Duration::from_millis(100);
 
+/// Bytes of pushes after which the limits of clients are applied. At the end of the tick it would be too late: each recipient
+/// would have a copy of the whole burst.
+pub(crate) const CHECKED_AFTER_BYTES: usize = 2 << 20;
+
 /// Time without input after which a client's unused buffers are freed.
 const INPUT_KEPT: Duration = Duration::from_secs(2);
 
@@ -383,6 +387,15 @@ impl ServerCore {
     pub(crate) fn close_clients_over_limits(&mut self) {
         self.close_readers(None);
         self.limit_clients();
+    }
+
+    /// Counts bytes that were pushed to clients, see [`CHECKED_AFTER_BYTES`].
+    pub(crate) fn note_pushed(&mut self, bytes: usize) {
+        self.sessions.unchecked_pushes += bytes;
+        if self.sessions.unchecked_pushes >= CHECKED_AFTER_BYTES {
+            self.sessions.unchecked_pushes = 0;
+            self.close_clients_over_limits();
+        }
     }
 
     fn close_readers(&mut self, exceeded_budget: Option<u64>) {

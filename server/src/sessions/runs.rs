@@ -88,8 +88,7 @@ impl ServerCore {
     #[cold]
     fn show_run(&mut self, connection: &mut Connection, commands: Commands<'_>, count: usize) {
         for (entry, args) in commands.take(count) {
-            self.monitoring
-                .show_command(&mut self.context, connection, entry.command, &args);
+            self.show_command(connection, entry.command, &args);
         }
         // The next command has not caused this work.
         self.context.engine.shard().meter.start();

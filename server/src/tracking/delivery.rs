@@ -1,8 +1,8 @@
 //! Sends invalidation messages to clients.
 
-use super::core_state::CoreTracking;
 use super::redirect::send_redirected;
 use super::tracked::Tracked;
+use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use engine::order::Stamp;
@@ -29,6 +29,14 @@ pub(crate) enum Stale {
 impl Stale {
     pub(super) fn keys(keys: Vec<Box<[u8]>>) -> Self {
         Stale::Keys(keys.into())
+    }
+
+    /// Approximate length of the message in bytes.
+    pub(super) fn size(&self) -> usize {
+        match self {
+            Stale::Keys(keys) => keys.iter().fold(32, |sum, key| sum + key.len() + 8),
+            Stale::Everything => 32,
+        }
     }
 
     /// Encodes the message.
@@ -66,47 +74,47 @@ pub(crate) enum Cause {
     Foreign,
 }
 
-impl CoreTracking {
-    /// Sends the changed keys that match a tracked prefix to all cores with such clients.
-    pub(super) fn broadcast_invalid(&mut self, context: &mut CoreContext) {
-        let changed = Arc::new(context.engine.shard().tracking.take_broadcast());
-        let me = context.me();
-        let time = MonotonicClock.now();
-        let listening: Vec<_> = context.process.tracking.prefix_cores().collect();
-        if listening.contains(&me) {
-            self.notify_listeners(context, &changed, time);
-        }
-        for core in listening.into_iter().filter(|core| *core != me) {
-            let changed = changed.clone();
-            context.tell_one(core, move |core| {
-                core.tracking
-                    .notify_listeners(&mut core.context, &changed, time)
-            });
+/// Sends the changed keys that match a tracked prefix to all cores with such clients.
+pub(super) fn broadcast_invalid(core: &mut ServerCore) {
+    let changed = Arc::new(core.context.engine.shard().tracking.take_broadcast());
+    let me = core.context.me();
+    let time = MonotonicClock.now();
+    let listening: Vec<_> = core.context.process.tracking.prefix_cores().collect();
+    if listening.contains(&me) {
+        notify_listeners(core, &changed, time);
+    }
+    for other in listening.into_iter().filter(|other| *other != me) {
+        let changed = changed.clone();
+        core.context
+            .tell_one(other, move |core| notify_listeners(core, &changed, time));
+    }
+}
+
+/// Sends changed keys to the clients of this core that track their prefixes, one message per prefix.
+fn notify_listeners(core: &mut ServerCore, changed: &Broadcast, time: Stamp) {
+    // A limit may close listeners on the way.
+    let mut due = Vec::new();
+    for (prefix, conns) in core.tracking.listeners.iter() {
+        let from = (Bound::Included(prefix), Bound::Unbounded);
+        let below: Vec<(&[u8], Option<Origin>)> = changed
+            .range::<[u8], _>(from)
+            .take_while(|(key, _)| key.starts_with(prefix))
+            .map(|(key, writer)| (&**key, *writer))
+            .collect();
+        if !below.is_empty() {
+            due.push((below, Vec::from_iter(conns.iter().copied())));
         }
     }
-
-    /// Sends changed keys to the clients of this core that track their prefixes, one message per prefix.
-    fn notify_listeners(&mut self, context: &mut CoreContext, changed: &Broadcast, time: Stamp) {
-        let listeners = std::mem::take(&mut self.listeners);
-        for (prefix, conns) in listeners.iter() {
-            let from = (Bound::Included(prefix), Bound::Unbounded);
-            let below: Vec<(&[u8], Option<Origin>)> = changed
-                .range::<[u8], _>(from)
-                .take_while(|(key, _)| key.starts_with(prefix))
-                .map(|(key, writer)| (&**key, *writer))
-                .collect();
-            if below.is_empty() {
-                continue;
-            }
-            let all = Stale::keys(below.iter().map(|(key, _)| Box::from(*key)).collect());
-            for conn in conns.iter() {
-                let client = context.connections.recipient(*conn);
-                if client.is_some_and(|client| client.takes_pushes_of(time)) {
-                    notify_listener(context, *conn, &below, &all);
-                }
+    for (below, conns) in due {
+        let all = Stale::keys(below.iter().map(|(key, _)| Box::from(*key)).collect());
+        let size = all.size();
+        for conn in conns {
+            let client = core.context.connections.recipient(conn);
+            if client.is_some_and(|client| client.takes_pushes_of(time)) {
+                notify_listener(&mut core.context, conn, &below, &all);
+                core.note_pushed(size);
             }
         }
-        self.listeners = listeners;
     }
 }
 
@@ -195,15 +203,16 @@ fn notify_listener(
     {
         return;
     }
-    let is_own = |writer: &Option<Origin>| cause_of(context, conn, *writer) == Cause::Own;
+    let origin = origin_of(context, conn);
+    let is_own = |writer: &Option<Origin>| *writer == Some(origin);
+    if !below.iter().any(|(_, writer)| is_own(writer)) {
+        return invalidate(context, conn, None, all, Cause::Foreign, |_| true);
+    }
     let others: Vec<Box<[u8]>> = below
         .iter()
         .filter(|(_, writer)| !is_own(writer))
         .map(|(key, _)| Box::from(*key))
         .collect();
-    if others.len() == below.len() {
-        return invalidate(context, conn, None, all, Cause::Foreign, |_| true);
-    }
     invalidate(context, conn, None, all, Cause::Own, |tracked| {
         !tracked.no_loop
     });
@@ -305,12 +314,14 @@ impl Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::testing::{client, context, take_output};
+    use crate::core::testing::{client, process, take_output};
+    use engine::order::ShardId;
     use engine::session::client::tracking::Mode;
 
     #[test]
     fn noloop_omits_only_the_keys_that_the_client_has_written() {
-        let (mut tracking, context) = (CoreTracking::default(), &mut context());
+        let mut core = ServerCore::new(ShardId(0), process(), Arc::default());
+        let (tracking, context) = (&mut core.tracking, &mut core.context);
         let (mut client, prefixes) = (client(context, 0), [Box::from(*b"a")]);
         client.set_protocol(Protocol::Resp3);
         let options = Tracked::new(Mode::Broadcast(prefixes.clone().into()), true, None);
@@ -318,7 +329,10 @@ mod tests {
         let writes = [(b"a1", Some(client.origin())), (b"a2", None), (b"b1", None)];
         context.connections.put(client);
         let changed = writes.map(|(key, writer)| (Box::from(*key), writer));
-        tracking.notify_listeners(context, &changed.into(), Stamp(0));
-        assert_eq!(take_output(context, 0), ">2 $10 invalidate *1 $2 a2 ");
+        notify_listeners(&mut core, &changed.into(), Stamp(0));
+        assert_eq!(
+            take_output(&mut core.context, 0),
+            ">2 $10 invalidate *1 $2 a2 "
+        );
     }
 }

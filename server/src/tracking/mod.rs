@@ -34,7 +34,7 @@ pub(crate) const MODULE: Module = Module {
         core.tracking.limit_tracking(&mut core.context);
         invalidation::notify_readers(&mut core.context, None);
         if core.context.engine.shard_ref().tracking.has_broadcast() {
-            core.tracking.broadcast_invalid(&mut core.context);
+            delivery::broadcast_invalid(core);
         }
     },
     periodic: |core| delivery::release_invalidations(&mut core.context),

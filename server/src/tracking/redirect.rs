@@ -76,7 +76,8 @@ pub(super) fn send_redirected(
         Some(target) => {
             let stale = stale.clone();
             context.tell_one(ShardId(target.core), move |core| {
-                deliver_redirected(&mut core.context, reader, target, None, &stale)
+                deliver_redirected(&mut core.context, reader, target, None, &stale);
+                core.note_pushed(stale.size());
             });
         }
     }

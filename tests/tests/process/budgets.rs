@@ -446,3 +446,32 @@ fn a_transaction_that_crosses_maxmemory_runs_all_its_scripts() {
         assert!(reply.to_string().contains("OOM"), "{reply}");
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn limits_close_monitors_and_caches_before_each_has_a_copy_of_a_burst() {
+    for (listen, name, limit) in [
+        ("MONITOR", "client-output-buffer-limit", "normal 200kb 0 0"),
+        ("CLIENT TRACKING ON BCAST", "maxmemory-clients", "20mb"),
+    ] {
+        let (server, mut client) = start(2, "");
+        settle(client.queue_words(&["CONFIG", "SET", name, limit]));
+        ask(&mut client, "CLIENT NO-EVICT ON");
+        let mut listeners = [(); 100].map(|()| connect(server.address()));
+        for listener in &mut listeners {
+            ask(listener, "HELLO 3");
+            ask(listener, listen);
+        }
+        let before = server.peak_resident();
+        client.queue("MULTI");
+        for key in 0..300 {
+            client.queue_words(&["SET", &format!("{{a}}{key:010000}"), "1"]);
+        }
+        settle(client.queue("EXEC"));
+        until("listeners are closed", || {
+            count(&mut client, "clients", "connected_clients") < 50
+        });
+        let grown = server.peak_resident() - before;
+        assert!(grown < 200 << 20, "{listen}: {grown}");
+    }
+}

@@ -223,12 +223,7 @@ impl ServerCore {
             return;
         }
         for queued in assembly.queue.get(begin..end).unwrap_or_default() {
-            self.monitoring.show_command(
-                &mut self.context,
-                connection,
-                queued.command,
-                &queued.args.as_args(),
-            );
+            self.show_command(connection, queued.command, &queued.args.as_args());
         }
     }
 
@@ -237,12 +232,7 @@ impl ServerCore {
         if self.monitoring.is_active
             && let Some(exec) = table().id_of(Known::Exec)
         {
-            self.monitoring.show_command(
-                &mut self.context,
-                connection,
-                exec,
-                &assembly.exec.as_args(),
-            );
+            self.show_command(connection, exec, &assembly.exec.as_args());
         }
     }
 }
