@@ -18,7 +18,7 @@ pub mod user_data;
 
 pub use data::{
     appender, budget, defrag, geo, hyperloglog, key, keyspace, memory, nearest, ordered, packed,
-    random, ranked, resp, series, spares, table, time, value,
+    random, ranked, resp, series, spares, split_map, table, time, value,
 };
 /// The layer below, under the paths of this crate: whoever runs commands needs both.
 pub use search;

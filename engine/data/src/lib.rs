@@ -22,6 +22,7 @@ pub mod resp;
 pub use series;
 pub mod shared_map;
 pub mod spares;
+pub mod split_map;
 pub mod table;
 mod thin;
 pub mod time;

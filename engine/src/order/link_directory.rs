@@ -13,6 +13,7 @@ use super::links::{Link, Set};
 use super::lock_table::LockKey;
 use crate::key::partition::{Partition, Partitioning};
 use crate::ordered::OrderedMap;
+use crate::split_map::SplitMap;
 
 /// Most links whose keys a write locks one by one. With more, it takes one lock for all tied keys on each shard.
 const MOST_FOLLOWED_LINKS: usize = 16;
@@ -42,7 +43,7 @@ pub struct LinkDirectory {
 #[repr(align(128))]
 struct Graph {
     known: Map<Arc<Link>, Known>,
-    nodes: Map<LockKey, Node>,
+    nodes: SplitMap<LockKey, Node>,
     /// Number of nodes for each set bit of the filter.
     filter_users: Map<usize, usize>,
     /// Number of [exits](Node::is_exit) in each partition.
@@ -244,7 +245,7 @@ impl LinkDirectory {
         let empty_filter = || (0..FILTER_BITS / 64).map(|_| AtomicU64::new(0)).collect();
         let bit = filter_bit(key);
         let word = &self.filter.get_or_init(empty_filter)[bit / 64];
-        let node = graph.nodes.entry(key).or_insert_with(|| {
+        let node = graph.nodes.get_or_insert_with(key, || {
             *graph.filter_users.entry(bit).or_default() += 1;
             word.fetch_or(1 << (bit % 64), Relaxed);
             Node::default()

@@ -1,11 +1,9 @@
 //! The keys of a shard that a blocked command needs together with other keys. [`super::lock_table`] lets them share one lock.
 
-use hashbrown::HashMap;
-
 use super::lock_table::{LockKey, LockKeys};
 use crate::key::partition::{ByPartition, Partition};
 use crate::key::placement::Placement;
-use crate::spares::room_for;
+use crate::split_map::SplitMap;
 
 /// The keys on this shard of a blocking command with several keys.
 pub(super) struct Tie {
@@ -24,7 +22,7 @@ struct Mentions {
 /// The tied keys of a shard.
 #[derive(Default)]
 pub(super) struct Ties {
-    keys: ByPartition<HashMap<LockKey, Mentions, foldhash::fast::RandomState>>,
+    keys: ByPartition<SplitMap<LockKey, Mentions>>,
     /// True if one shard has all keys, and so serves every command without a transaction.
     is_only_shard: bool,
 }
@@ -43,13 +41,16 @@ impl Ties {
 
     pub(super) fn release_unused(&mut self) {
         for keys in self.keys.values_mut() {
-            keys.shrink_to(room_for(keys.len()));
+            keys.release_unused();
         }
     }
 
     pub(super) fn add(&mut self, tie: &Tie) {
         for key in &tie.keys {
-            let mentions = self.keys.at_slot(key.slot()).entry(*key).or_default();
+            let mentions = self
+                .keys
+                .at_slot(key.slot())
+                .get_or_insert_with(*key, Mentions::default);
             mentions.all += 1;
             if tie.is_local {
                 mentions.local += 1;

@@ -30,6 +30,7 @@ use crate::key::partition::{ByPartition, Partition, Partitioning};
 use crate::key::placement::ShardId;
 use crate::key::slot::Slot;
 use crate::keyspace::DbIndex;
+use crate::split_map::SplitMap;
 use crate::value::ValueRef;
 
 /// The id of a blocked command. The top 16 bits are the number of the core on which it began.
@@ -214,7 +215,7 @@ struct Queue {
 /// The clients that are blocked on keys of one partition.
 #[derive(Default)]
 struct Room {
-    queues: Map<KeyName, Queue>,
+    queues: SplitMap<KeyName, Queue>,
     seats: Map<WaiterId, Seat>,
     /// Keys to which waiters will move an element, with the number of these waiters.
     targets: Map<KeyName, usize>,
@@ -282,8 +283,8 @@ impl WaitTable {
     /// missing.
     pub fn keys(&self) -> (usize, usize) {
         let rooms = self.rooms.values().iter();
-        let queues = rooms.clone().flat_map(|room| room.queues.values());
-        let woken = queues.filter(|queue| queue.woken_by_deletion > 0);
+        let queues = rooms.clone().flat_map(|room| room.queues.iter());
+        let woken = queues.filter(|(_, queue)| queue.woken_by_deletion > 0);
         (rooms.map(|room| room.queues.len()).sum(), woken.count())
     }
 
@@ -325,7 +326,7 @@ impl WaitTable {
     /// Records a change of all keys of a database.
     pub fn touch_all(&mut self, db: DbIndex, position: EntryPosition) {
         let rooms = self.rooms.values_mut().iter_mut();
-        for (name, queue) in rooms.flat_map(|room| &mut room.queues) {
+        for (name, queue) in rooms.flat_map(|room| room.queues.iter_mut()) {
             if name.db == db && !queue.is_touched {
                 queue.is_touched = true;
                 self.touched.push_back(Touched::at(name, position));
@@ -360,7 +361,7 @@ impl WaitTable {
         for source in waiter.sources.iter().copied().filter(is_here) {
             let arrival = self.take_seat(&waiter, source.partition);
             let queues = &mut self.rooms.at(source.partition).queues;
-            let queue = queues.entry(waiter.name(source).owned()).or_default();
+            let queue = queues.get_or_insert_with(waiter.name(source).owned(), Queue::default);
             let twice = queue.waiters.insert(arrival, waiter.id);
             debug_assert!(twice.is_none(), "keys are listed without duplicates");
             queue.woken_by_deletion += usize::from(waiter.kind.wakes_on_deletion());

@@ -11,9 +11,10 @@ use super::{Kind, Scope};
 use engine::effect::message::{Audience, MessagePosition};
 use engine::key::glob::{self, Case};
 use engine::order::{LogPosition, ShardId, Stamp};
+use engine::split_map::SplitMap;
 use runtime::cutoff::Cutoff;
 use runtime::read_mostly::ReadMostly;
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// A channel or a pattern.
@@ -139,7 +140,7 @@ impl Listeners {
 /// The channels or patterns of one kind.
 #[derive(Debug, Default)]
 struct Names {
-    listeners: HashMap<Name, Listeners, foldhash::fast::RandomState>,
+    listeners: SplitMap<Name, Listeners>,
     /// Number of names that have subscribers, and not only recent changes.
     subscribed: usize,
     /// The names of `listeners`, if they are patterns.
@@ -152,7 +153,9 @@ impl Names {
         if change.kind == Kind::Pattern {
             self.patterns.insert(name);
         }
-        let listeners = self.listeners.entry(name.clone()).or_default();
+        let listeners = self
+            .listeners
+            .get_or_insert_with(name.clone(), Listeners::default);
         if !listeners.cores.is_empty() {
             self.subscribed -= 1;
         }
@@ -270,8 +273,10 @@ impl Directory {
             if scope == Scope::Global {
                 let names = &by_kind[Kind::Pattern as usize];
                 for pattern in names.patterns.candidates(channel) {
-                    if glob::matches(pattern, channel, Case::Exact) {
-                        names.listeners[pattern].add_to(&mut audience, position);
+                    if glob::matches(pattern, channel, Case::Exact)
+                        && let Some(listeners) = names.listeners.get(pattern)
+                    {
+                        listeners.add_to(&mut audience, position);
                         // With a clone, all publishers would write to the pattern's count of references.
                         audience.patterns.push(Name::from(&pattern[..]));
                     }
@@ -303,7 +308,7 @@ impl Directory {
     pub fn list(&self, kind: Kind, pattern: Option<&[u8]>) -> Vec<Name> {
         let mut list = Vec::new();
         self.by_kind.read_locked(|by_kind| {
-            for (name, listeners) in &by_kind[kind as usize].listeners {
+            for (name, listeners) in by_kind[kind as usize].listeners.iter() {
                 if !listeners.cores.is_empty()
                     && pattern.is_none_or(|pattern| glob::matches(pattern, name, Case::Exact))
                 {

@@ -3,12 +3,12 @@
 
 use super::directory::Name;
 use engine::ordered::{OrderedMap, OrderedSet};
-use std::collections::HashMap;
+use engine::split_map::SplitMap;
 
 /// Bytes of a pattern's beginning that tell it from others. A message takes a lookup for each length that occurs.
 const LONGEST_PREFIX: usize = 128;
 
-type ByPrefix = HashMap<Box<[u8]>, OrderedSet<Name>, foldhash::fast::RandomState>;
+type ByPrefix = SplitMap<Box<[u8]>, OrderedSet<Name>>;
 
 /// A set of patterns.
 #[derive(Debug, Default)]
@@ -30,8 +30,7 @@ impl Patterns {
         let prefix = prefix_of(pattern);
         let by_prefix = self.by_prefix_len.entry(prefix.len()).or_default();
         by_prefix
-            .entry(prefix.into())
-            .or_default()
+            .get_or_insert_with(prefix.into(), OrderedSet::default)
             .insert(pattern.clone());
     }
 

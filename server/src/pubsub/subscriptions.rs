@@ -4,10 +4,11 @@
 
 use super::Kind;
 use super::directory::{Change, Name};
+use engine::split_map::SplitMap;
 use runtime::net::ConnId;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
-type Names = HashMap<Name, Clients, foldhash::fast::RandomState>;
+type Names = SplitMap<Name, Clients>;
 
 /// The subscribers of one name. Where there are many names, most have only one.
 #[derive(Debug)]
@@ -36,14 +37,13 @@ impl Subscriptions {
     }
 
     pub(super) fn add(&mut self, kind: Kind, name: &Name, conn: ConnId) {
-        let add = |clients: &mut Clients| match clients {
+        let names = self.names_mut(kind);
+        let clients = names.get_or_insert_with(name.clone(), || Clients::One(conn));
+        match clients {
+            Clients::One(only) if *only == conn => {}
             Clients::One(first) => *clients = Clients::Several(Box::new([*first, conn].into())),
             Clients::Several(all) => _ = all.insert(conn),
-        };
-        self.names_mut(kind)
-            .entry(name.clone())
-            .and_modify(add)
-            .or_insert(Clients::One(conn));
+        }
     }
 
     pub(super) fn remove(&mut self, kind: Kind, name: &[u8], conn: ConnId) {
@@ -86,24 +86,25 @@ impl Subscriptions {
 /// Subscriptions of one client.
 #[derive(Clone, Debug, Default)]
 pub struct Subscribed {
-    by_kind: [HashSet<Name>; Kind::ALL.len()],
+    by_kind: [SplitMap<Name, ()>; Kind::ALL.len()],
     /// Total length of all names in bytes.
     name_bytes: usize,
 }
 
 impl Subscribed {
-    fn names_mut(&mut self, kind: Kind) -> &mut HashSet<Name> {
+    fn names_mut(&mut self, kind: Kind) -> &mut SplitMap<Name, ()> {
         &mut self.by_kind[kind as usize]
     }
 
-    pub(super) fn names(&self, kind: Kind) -> &HashSet<Name> {
+    pub(super) fn names(&self, kind: Kind) -> &SplitMap<Name, ()> {
         &self.by_kind[kind as usize]
     }
 
     /// Adds a subscription. Returns true if it is new.
     pub(super) fn add(&mut self, kind: Kind, name: &Name) -> bool {
-        let is_new = self.names_mut(kind).insert(name.clone());
+        let is_new = !self.names(kind).contains_key(name);
         if is_new {
+            self.names_mut(kind).get_or_insert_with(name.clone(), || ());
             self.name_bytes += name.len();
         }
         is_new
@@ -111,7 +112,7 @@ impl Subscribed {
 
     /// Removes a subscription. Returns true if it existed.
     pub(super) fn remove(&mut self, kind: Kind, name: &[u8]) -> bool {
-        let has_existed = self.names_mut(kind).remove(name);
+        let has_existed = self.names_mut(kind).remove(name).is_some();
         if has_existed {
             self.name_bytes -= name.len();
         }
@@ -138,13 +139,16 @@ impl Subscribed {
 
     /// Channels or patterns of this kind.
     pub fn list(&self, kind: Kind) -> Vec<Name> {
-        self.names(kind).iter().cloned().collect()
+        self.names(kind)
+            .iter()
+            .map(|(name, ())| name.clone())
+            .collect()
     }
 
     /// Approximate memory in bytes, with their places in the tables of the core and of the server.
     pub fn memory(&self) -> usize {
         const PLACE: usize = 224;
-        self.name_bytes + PLACE * self.by_kind.iter().map(HashSet::len).sum::<usize>()
+        self.name_bytes + PLACE * self.by_kind.iter().map(SplitMap::len).sum::<usize>()
     }
 }
 
