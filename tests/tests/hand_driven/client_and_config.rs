@@ -296,3 +296,14 @@ fn the_queue_of_multi_counts_for_the_limit_of_input() {
     server.ask(client, &writes);
     assert!(!server.is_open(client));
 }
+
+#[test]
+fn a_database_number_is_a_strict_integer() {
+    let (mut server, [client, ..]) = server();
+    for line in ["SELECT +1", "SELECT 01", "SELECT -0"] {
+        assert!(
+            server.ask(client, line).contains("not an integer"),
+            "{line}"
+        );
+    }
+}
