@@ -189,6 +189,16 @@ pub(super) fn step(core: &mut ServerCore, event: impl FnOnce(&CoreContext) -> Ev
     perform(core, &[]);
 }
 
+/// Reports a closed client. Actions that wait for the flush go on waiting: one may answer a client whose command is running.
+pub(super) fn forget_client(core: &mut ServerCore, client: ClientId) {
+    let (state, context) = current(core);
+    let awaits_flush = !state.actions.is_empty();
+    state.handle(context, Event::Left(client));
+    if !awaits_flush {
+        perform(core, &[]);
+    }
+}
+
 /// Carries out the machine's actions. `received` are the bytes of the last event.
 fn perform(core: &mut ServerCore, received: &[u8]) {
     // An action may close a client, which is an event with actions of its own.

@@ -42,7 +42,7 @@ pub(crate) const MODULE: Module = Module {
     deadline: |core| core.forwarding.as_ref()?.machine.deadline(),
     client_closed: |core, client| {
         if core.forwarding.is_some() && client.forwarding.is_plain() {
-            step(core, |_| Event::Left(client_id(client.conn)));
+            core_state::forget_client(core, client_id(client.conn));
         }
         owner::forget_link(&core.context, client);
         core.pubsub.remote.remove(&core.context, client.conn);
