@@ -4,13 +4,21 @@ import os
 import resource
 import subprocess
 import unittest.mock
+from typing import Any
 
-from cluster_nodes import DARTER, PATIENCE, until
-from common import REDIS8, run
-from importing import ImportTest, figure
+from cluster_nodes import DARTER, PATIENCE, Node, until
+from common import LATE, REDIS8, BinaryLink, by_name, run
+from importing import MANAGED, ImportTest, figure, without
 
 
 class Verdicts(ImportTest):
+    def restored(self, address: str, *options: object, status: int = 0, program: str = DARTER, settings: str = "") -> Node:
+        """A server that has started on a restored backup of this address."""
+        folder = self.cluster.folder / f"copy{self.cluster.next_port}"
+        self.assert_tool(status, "backup", folder / "backups", "--from", address, *options)
+        self.assert_tool(0, "restore", folder / "backups", "--into", folder / "data")
+        return self.cluster.server(program, ["--dir", str(folder / "data"), *settings.split()])
+
     def test_no_method_calls_a_detached_replica_whole(self) -> None:
         for program in (REDIS8, DARTER):
             primary = self.cluster.server(program)
@@ -57,3 +65,20 @@ class Verdicts(ImportTest):
         with unittest.mock.patch.dict(os.environ, DARTER_DEFAULTS=str(defaults)):
             self.assert_tool(0, "restore", backups, "--into", source.folder / "restored")
         self.assertEqual([*real.iterdir()], [])
+
+    def test_a_scan_reads_all_parts_of_a_key_at_one_moment(self) -> None:
+        for denied in ([], ["multi"], ["multi", "pexpiretime"]):
+            with self.subTest(denied=denied):
+                source = self.cluster.server(DARTER, MANAGED + without(*denied))
+                run(source, f"MSET a old b old; MSET c old d old; PEXPIREAT c {LATE}; PEXPIREAT d {LATE}")
+                run(source, "TS.CREATE raw; TS.CREATE sums; TS.CREATERULE raw sums AGGREGATION sum 100; TS.ADD raw 1 1")
+                writes = {("DUMP", key): f"SET {key} new" + f" PXAT {LATE}" * (key in "ab") for key in "abcd"} | {("TS.INFO", "raw"): "TS.ADD raw 2 1"}
+
+                def answer(link: BinaryLink, words: list[str]) -> Any:
+                    if write := writes.pop(tuple(words[:2]), None):
+                        run(source, write)
+                    return link.ask(*words)
+
+                copy = self.restored(self.proxy(source, answer))
+                self.assertEqual([(copy.ask("GET", key), copy.ask("TTL", key) > 0) for key in "abcd"], [("new", key in "ab") for key in "abcd"])
+                self.assertEqual(run(copy, "TS.GET raw; TS.GET sums LATEST"), [[2, "1"], [0, "2"]])

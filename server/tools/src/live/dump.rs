@@ -5,7 +5,7 @@ use super::side::Side;
 use super::throttle::rate_units;
 use super::types::{Hidden, hidden_in, row_named};
 use super::{Key, Result, Trouble, series};
-use crate::reach::reply::{bytes, integer, printable};
+use crate::reach::reply::{bytes, fixed, integer, printable};
 use data::resp::value::Value;
 use engine::time::UnixMillis;
 use persistence::rdb::payload::adopt;
@@ -19,6 +19,12 @@ const ELEMENT_BYTES: u64 = 256;
 const SAMPLES: &[u8] = b"100000";
 /// Number of times that a changing value is read in pieces before one DUMP reads it whole.
 const ATTEMPTS_IN_PIECES: usize = 3;
+/// Number of times that a key is read before a backup gives up on getting all its parts from one moment.
+const ATTEMPTS_AT_ONE_MOMENT: usize = 20;
+/// Milliseconds by which PTTL may fall during a DUMP without counting as changed.
+const MAX_DUMP_MILLIS: i64 = 2000;
+const TORN: &str =
+    "perhaps the right expiries or open buckets of keys that changed during each read";
 /// The loss of the values for which the source would evict many other keys.
 pub(crate) const NO_ROOM: &str =
     "values that must be read whole, and exceed the room below the source's maxmemory";
@@ -180,13 +186,29 @@ pub(crate) fn request(side: &mut Side, batch: &Batch) -> Result<()> {
     side.flush()
 }
 
+/// The replies about one key.
+struct Reading {
+    life: Life,
+    /// The reply to DUMP.
+    reply: Value,
+}
+
 pub(crate) fn receive(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
+    let mut readings = Vec::new();
+    for _ in &batch.keys {
+        readings.push(Reading {
+            life: receive_life(side)?,
+            reply: side.reply()?,
+        });
+    }
+    dumps_of(side, batch, readings)
+}
+
+fn dumps_of(side: &mut Side, batch: &Batch, readings: Vec<Reading>) -> Result<Vec<Dump>> {
     let mut dumps = Vec::new();
     let mut real_bytes = 0;
     let mut units = 0;
-    for _ in &batch.keys {
-        let life = receive_life(side)?;
-        let reply = side.reply()?;
+    for Reading { life, reply } in readings {
         let size = reply.text().map_or(0, <[u8]>::len) as u64;
         real_bytes += size;
         units += rate_units(size);
@@ -218,15 +240,119 @@ pub(crate) fn receive(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
     Ok(dumps)
 }
 
-/// The values of a batch, in the order of its keys.
+fn lacks_room(side: &Side, batch: &Batch) -> bool {
+    matches!(&batch.keys[..], [key] if batch.estimated_bytes > side.max_reply_bytes(key))
+}
+
+/// The values of a batch, in the order of its keys. The caller must read a key again that has changed meanwhile.
 pub(crate) fn read(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
-    if let [key] = &batch.keys[..]
-        && batch.estimated_bytes > side.max_reply_bytes(key)
-    {
+    if lacks_room(side, batch) {
         return Ok(vec![Dump::Unreadable(NO_ROOM.to_owned())]);
     }
     request(side, batch)?;
     receive(side, batch)
+}
+
+/// As [`read`], for a caller that learns of no changes: a key's value, expiry and rules are all of one moment.
+pub(crate) fn read_atomically(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
+    if lacks_room(side, batch) {
+        return Ok(vec![Dump::Unreadable(NO_ROOM.to_owned())]);
+    }
+    let mut dumps = Vec::from_iter(batch.keys.iter().map(|_| Dump::Missing));
+    let mut pending = Vec::from_iter(0..batch.keys.len());
+    for _ in 0..ATTEMPTS_AT_ONE_MOMENT {
+        let rest = Batch {
+            keys: pending
+                .iter()
+                .map(|index| batch.keys[*index].clone())
+                .collect(),
+            estimated_bytes: batch.estimated_bytes,
+        };
+        let found = match read_in_transactions(side, &rest)? {
+            Some(found) => found,
+            None => read_between_expiries(side, &rest)?,
+        };
+        for (index, mut dump) in std::mem::take(&mut pending).into_iter().zip(found) {
+            if let Dump::Value(new) = &mut dump {
+                // Rules are read after the samples, so only a second read shows that no sample came in between.
+                let is_confirmed = new.related.is_empty()
+                    || matches!(&dumps[index], Dump::Value(old) if old.payload == new.payload);
+                if !is_confirmed || new.lacks == Some(TORN) {
+                    new.lacks = Some(TORN);
+                    pending.push(index);
+                }
+            }
+            dumps[index] = dump;
+        }
+        if pending.is_empty() {
+            break;
+        }
+    }
+    Ok(dumps)
+}
+
+/// None if a server refuses them. A full Redis that can't evict queues no command.
+fn read_in_transactions(side: &mut Side, batch: &Batch) -> Result<Option<Vec<Dump>>> {
+    if side.features.refuses_transactions {
+        return Ok(None);
+    }
+    for key in &batch.keys {
+        side.send(key, &[b"MULTI"]);
+        request_life(side, key);
+        side.send(key, &[b"DUMP", &key.name]);
+        side.send(key, &[b"EXEC"]);
+    }
+    let mut readings = Vec::new();
+    for _ in &batch.keys {
+        // EXEC fails if one of the three commands before it was refused.
+        for _ in 0..3 {
+            side.reply()?;
+        }
+        match fixed::<2>(side.reply()?) {
+            Ok([Value::Integer(expiry), reply]) => readings.push(Reading {
+                life: life_of(side, expiry),
+                reply,
+            }),
+            _ => side.features.refuses_transactions = true,
+        }
+    }
+    if side.features.refuses_transactions {
+        return Ok(None);
+    }
+    dumps_of(side, batch, readings).map(Some)
+}
+
+/// Marks a value as [`TORN`] if its expiries before and after the DUMP differ.
+fn read_between_expiries(side: &mut Side, batch: &Batch) -> Result<Vec<Dump>> {
+    for key in &batch.keys {
+        request_life(side, key);
+        side.send(key, &[b"DUMP", &key.name]);
+        request_life(side, key);
+    }
+    let mut readings = Vec::new();
+    let mut torn = Vec::new();
+    for index in 0..batch.keys.len() {
+        let before = integer(side.reply()?)?;
+        let reply = side.reply()?;
+        let after = integer(side.reply()?)?;
+        let has_only_aged = !side.features.has_exact_expiries
+            && (0..=before).contains(&after)
+            && before - after <= MAX_DUMP_MILLIS;
+        if before != after && !has_only_aged {
+            torn.push(index);
+        }
+        readings.push(Reading {
+            life: life_of(side, after),
+            reply,
+        });
+    }
+    let mut dumps = dumps_of(side, batch, readings)?;
+    for index in torn {
+        if let Dump::Value(dumped) = &mut dumps[index] {
+            dumped.lacks = Some(TORN);
+        }
+    }
+    Ok(dumps)
 }
 
 /// A whole value, as it was at one moment. If the source has no room for its DUMP, it is read in pieces, unless it keeps changing.
@@ -238,6 +364,8 @@ pub(crate) fn read_large(side: &mut Side, large: Weighed) -> Result<Dump> {
         {
             break;
         }
+        // A new connection watches nothing.
+        let reconnects = side.reconnects();
         let payload = match Pieces::open(side, &large)
             .and_then(|pieces| pieces.map_or(Ok(None), |pieces| pieces.payload(side)))
         {
@@ -246,7 +374,8 @@ pub(crate) fn read_large(side: &mut Side, large: Weighed) -> Result<Dump> {
         };
         let life = life(side, &large.key)?;
         let is_unchanged = is_done(side.ask(&large.key, &[b"MULTI"])?)
-            && matches!(side.ask(&large.key, &[b"EXEC"])?, Value::Array(_));
+            && matches!(side.ask(&large.key, &[b"EXEC"])?, Value::Array(_))
+            && side.reconnects() == reconnects;
         match (payload, life) {
             (Some(payload), Life::Until(expiry)) if is_unchanged => {
                 return Ok(Dump::of(payload, expiry));
@@ -255,7 +384,7 @@ pub(crate) fn read_large(side: &mut Side, large: Weighed) -> Result<Dump> {
             _ => break,
         }
     }
-    Ok(read(side, &Batch::of(large))?.remove(0))
+    Ok(read_atomically(side, &Batch::of(large))?.remove(0))
 }
 
 fn is_done(reply: Value) -> bool {
@@ -282,10 +411,15 @@ fn request_life(side: &mut Side, key: &Key) {
 }
 
 fn receive_life(side: &mut Side) -> Result<Life> {
-    Ok(match integer(side.reply()?)? {
+    let reply = integer(side.reply()?)?;
+    Ok(life_of(side, reply))
+}
+
+fn life_of(side: &Side, reply: i64) -> Life {
+    match reply {
         ..-1 => Life::Gone,
         -1 => Life::Until(None),
         at if side.features.has_exact_expiries => Life::Until(Some(UnixMillis(at))),
         left => Life::Until(Some(UnixMillis(unix_now().0.saturating_add(left)))),
-    })
+    }
 }

@@ -86,6 +86,8 @@ pub(crate) struct Features {
     pub(super) has_field_expiries: bool,
     /// False if its version shows that no field expires. A refusal of HPEXPIRETIME does not show that.
     pub(super) may_expire_fields: bool,
+    /// True once a server has refused one.
+    pub(super) refuses_transactions: bool,
     pub(super) has_memory_usage: bool,
     /// True if MEMORY USAGE takes SAMPLES.
     pub(super) has_samples: bool,
@@ -211,6 +213,7 @@ impl Side {
                 b"field",
             ])?,
             may_expire_fields: may_expire_fields(&info),
+            refuses_transactions: false,
             has_memory_usage: self.offers(&[b"MEMORY", b"USAGE", b"darter"])?,
             has_samples: self.offers(&[b"MEMORY", b"USAGE", b"darter", b"SAMPLES", b"1"])?,
             shows_catalog: matches!(
@@ -275,6 +278,11 @@ impl Side {
     /// [`Throttle::max_reply_bytes`] of the key's server.
     pub(crate) fn max_reply_bytes(&self, key: &Key) -> u64 {
         self.throttle.max_reply_bytes(self.owner(key))
+    }
+
+    /// Number of times that one of its connections was replaced.
+    pub(super) fn reconnects(&self) -> u64 {
+        self.nodes.iter().map(|node| node.client.reconnects).sum()
     }
 
     /// The numbers of the primaries.

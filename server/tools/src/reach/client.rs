@@ -129,6 +129,8 @@ pub(crate) struct Client {
     settings: Vec<Vec<u8>>,
     /// The database that the commands so far have selected. Whoever sends SELECT sets it.
     pub(crate) db: u32,
+    /// Number of times that it has connected again.
+    pub(crate) reconnects: u64,
     awaited_replies: usize,
     last_sent: Instant,
     is_cut: bool,
@@ -185,6 +187,7 @@ impl Client {
             server: None,
             settings: Vec::new(),
             db: 0,
+            reconnects: 0,
             awaited_replies: 0,
             last_sent: Instant::now(),
             is_cut: false,
@@ -260,6 +263,7 @@ impl Client {
             text_of(peer.reply()?).map_err(io::Error::other)?;
         }
         self.peer = peer;
+        self.reconnects += 1;
         Ok(())
     }
 

@@ -145,7 +145,10 @@ fn copy_keys(
         keys.retain(|key| seen.insert(key));
         let mut sorted = dump::sort_by_size(side, keys)?;
         while let Some(batch) = sorted.next_batch(side)? {
-            for (dump, key) in dump::read(side, &batch)?.into_iter().zip(&batch.keys) {
+            for (dump, key) in dump::read_atomically(side, &batch)?
+                .into_iter()
+                .zip(&batch.keys)
+            {
                 add(key, dump)?;
             }
         }
