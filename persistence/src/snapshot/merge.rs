@@ -17,12 +17,16 @@ use crate::rdb::{payload, values};
 /// Number of bytes to write at once.
 const BLOCK: usize = 1 << 20;
 
+/// Gets the source of each new library. Returns false if it shares its name or a function with a library that it has admitted.
+pub type AdmitLibrary = Box<dyn FnMut(&[u8]) -> bool>;
+
 /// A snapshot that is being put together.
 pub struct Merge<W> {
     out: SnapshotStream<W>,
     version: Version,
     /// The sources of the function libraries, by their first lines, which have their names.
     libraries: OrderedMap<Vec<u8>, Vec<u8>>,
+    admit_library: AdmitLibrary,
     indexes: OrderedMap<Vec<u8>, Definition>,
     /// The words of all snapshots, which are written as one record at the end.
     dictionaries: WordLists,
@@ -31,7 +35,12 @@ pub struct Merge<W> {
 
 impl<W: Write> Merge<W> {
     /// Begins a snapshot that can hold the values of all these versions.
-    pub fn begin(out: W, versions: &[Version], now: UnixMillis) -> io::Result<Self> {
+    pub fn begin(
+        out: W,
+        versions: &[Version],
+        now: UnixMillis,
+        admit_library: AdmitLibrary,
+    ) -> io::Result<Self> {
         // From version 12 on, Redis has types that Valkey's format lacks.
         let rank = |it: &Version| (*it >= Version::V12 && !it.is_valkey(), *it);
         let version = versions
@@ -47,6 +56,7 @@ impl<W: Write> Merge<W> {
             out,
             version,
             libraries: OrderedMap::new(),
+            admit_library,
             indexes: OrderedMap::new(),
             dictionaries: WordLists::default(),
             left_out: Vec::new(),
@@ -174,6 +184,13 @@ impl<W: Write> Merge<W> {
                 line.escape_ascii()
             )),
             None => {
+                if !(self.admit_library)(&source) {
+                    self.left_out.push(format!(
+                        "the library `{}`, as another node's library has its name or one of its functions",
+                        line.escape_ascii()
+                    ));
+                    return;
+                }
                 let mut writer = Writer::new(bytes, self.version, true);
                 writer.raw(&[opcode::FUNCTION]);
                 writer.string(&source);

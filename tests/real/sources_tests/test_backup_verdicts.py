@@ -82,3 +82,14 @@ class Verdicts(ImportTest):
                 copy = self.restored(self.proxy(source, answer))
                 self.assertEqual([(copy.ask("GET", key), copy.ask("TTL", key) > 0) for key in "abcd"], [("new", key in "ab") for key in "abcd"])
                 self.assertEqual(run(copy, "TS.GET raw; TS.GET sums LATEST"), [[2, "1"], [0, "2"]])
+
+    def test_libraries_that_no_server_holds_together_are_listed(self) -> None:
+        nodes = self.nodes(DARTER, 2, ["--user", "scanner", "on", ">p", "~*", "+@all", "-psync"])
+        library = "#!lua {}\nredis.register_function({}, function() return 1 end)".format
+        nodes[0].ask("FUNCTION", "LOAD", library("name=old", "'fn'"))
+        for head, function, status in (("name=new", "'F' .. 'n'", 3), (" name=old", "'other'", 3), ("name=new", "'other'", 0)):
+            nodes[1].ask("FUNCTION", "FLUSH")
+            nodes[1].ask("FUNCTION", "LOAD", library(head, function))
+            for login in ("", "redis://scanner:p@"):
+                copy = self.restored(login + nodes[0].address, "--cluster", status=status)
+                self.assertEqual(len(copy.ask("FUNCTION", "LIST")), 1 if status else 2)

@@ -5,7 +5,7 @@
 //! not certain are fetched in another round.
 
 use super::link::{Link, Request, unwritten};
-use super::{Brought, Failure, Source, origin};
+use super::{Brought, Failure, Source, compatible_libraries, origin};
 use crate::progress::ProgressLine;
 use crate::reach::client::{Client, Credentials, text_of};
 use crate::reach::nodes::nodes;
@@ -317,7 +317,7 @@ fn merge(
         .collect::<Result<Vec<_>, LoadFault>>()?;
     let (mut done, all) = (0, parts.iter().map(|part| part.size).sum());
     let mut file = draft.create("dump.rdb")?;
-    let mut merge = Merge::begin(&mut file, &versions, unix_now())?;
+    let mut merge = Merge::begin(&mut file, &versions, unix_now(), compatible_libraries())?;
     for part in parts {
         merge.add(
             part.reader(draft.disk())?,

@@ -13,10 +13,15 @@ use super::progress::ProgressLine;
 use super::reach::Trouble;
 use super::reach::client::Client;
 use super::reach::endpoint::Endpoint;
+use config::identity::redis_version;
+use lua::{Environment, KNOWN_LIBRARY_TIMEOUT, Libraries, Library};
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Origin;
 use persistence::moment::Moment;
 use persistence::snapshot::conversion::Target;
+use persistence::snapshot::merge::AdmitLibrary;
+use runtime::clock::uptime;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The gap in a backup of a replica without a link. Such a replica refuses a snapshot.
@@ -130,5 +135,26 @@ fn origin(client: &mut Client) -> Result<Origin, String> {
         shards: shards.and_then(|shards| shards.parse().ok()),
         appendonly: info("persistence", "aof_enabled")?.as_deref() == Some("1"),
         ..Origin::default()
+    })
+}
+
+/// Admits the libraries that one server can hold together. Only running a library shows the names of its functions.
+fn compatible_libraries() -> AdmitLibrary {
+    let admitted = Libraries::default();
+    Box::new(move |source: &[u8]| {
+        let environment = Environment {
+            redis_version: redis_version(),
+            has_deprecated_api: false,
+            now: uptime,
+            cpu_time: uptime,
+            random: Arc::default(),
+        };
+        let library = Library::read(source, environment, KNOWN_LIBRARY_TIMEOUT);
+        Library::release_reader();
+        match library {
+            Ok(library) => admitted.add(library, false).is_ok(),
+            // The source's own kind of server loads it.
+            Err(_) => true,
+        }
     })
 }

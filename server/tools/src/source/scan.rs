@@ -1,7 +1,7 @@
 //! Backup source: SCAN and DUMP, for a server or cluster that allows no replication. Each key is whole, and of its own moment.
 
 use super::link::unwritten;
-use super::{BackupOptions, Brought, DETACHED, Failure, Source, origin};
+use super::{BackupOptions, Brought, DETACHED, Failure, Source, compatible_libraries, origin};
 use crate::live::definitions::{Definitions, Detail};
 use crate::live::dump::{self, Dump};
 use crate::live::losses::Losses;
@@ -58,8 +58,13 @@ impl Source for Scan<'_> {
         let detail = Detail::common_to(&[&side]);
         let definitions = Definitions::read(&mut side, detail)?;
         let mut file = BufWriter::new(draft.create("dump.rdb").map_err(unwritten)?);
-        let mut snapshot =
-            Merge::begin(&mut file, &[Version::V12], unix_now()).map_err(unwritten)?;
+        let mut snapshot = Merge::begin(
+            &mut file,
+            &[Version::V12],
+            unix_now(),
+            compatible_libraries(),
+        )
+        .map_err(unwritten)?;
         snapshot
             .add_definitions(
                 definitions.libraries.values().cloned().collect(),
