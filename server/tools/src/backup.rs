@@ -1,17 +1,17 @@
 //! `darter backup`: a dated, verified copy of a running server's data.
 
 use super::for_version::{TargetArguments, convert};
-use super::live::throttle::Memory;
 use super::place::{Place, UploadArguments};
 use super::progress::ProgressLine;
 use super::pruning::remove_older;
 use super::reach::client::{Client, Credentials};
-use super::reach::endpoint::{Endpoint, LoginArguments, Reached};
+use super::reach::endpoint::{LoginArguments, Reached};
 use super::reach::identity::{ATTEMPTS, Identity, Mode, Role, is_plain_port, others_at, reach};
 use super::reach::location::{Address, Location};
 use super::reach::nodes::{Coverage, own_id};
+use super::reach::primaries::Finder;
 use super::reach::reply::field;
-use super::source::{BackupOptions, Brought, Failure, Method, source};
+use super::source::{BackupOptions, Brought, Failure, Method, check_room, source};
 use super::{complain, look_at, now, say};
 use persistence::backup::INVENTORY;
 use persistence::backup::draft::Draft;
@@ -138,7 +138,7 @@ fn write_in_any_way(
     let failure = match result {
         Ok(written) => return Ok(written),
         Err(Failure::Other(why))
-            if is_replicated && wanted.follow.is_zero() && has_failed_to_save(&wanted.endpoint) =>
+            if is_replicated && wanted.follow.is_zero() && has_failed_to_save(wanted) =>
         {
             Failure::NoSnapshot(format!("{why}, and the server can't save"))
         }
@@ -163,12 +163,23 @@ fn write_in_any_way(
         .map_err(|later| format!("{why}. Key by key: {}", String::from(later)))
 }
 
-/// True if the server's last snapshot has failed. One that sends snapshots from its disk then can't send any.
-fn has_failed_to_save(endpoint: &Endpoint) -> bool {
-    let status = endpoint
-        .connect()
-        .and_then(|mut reached| reached.client.info("persistence", "rdb_last_bgsave_status"));
-    status.is_ok_and(|status| status.as_deref() == Some("err"))
+/// True if the last snapshot of one of the servers has failed. A server that sends snapshots from its disk then can't send any.
+fn has_failed_to_save(wanted: &BackupOptions) -> bool {
+    let has_failed = |client: &mut Client| {
+        let status = client.info("persistence", "rdb_last_bgsave_status");
+        status.is_ok_and(|status| status.as_deref() == Some("err"))
+    };
+    let Ok(Reached { mut client, .. }) = wanted.endpoint.connect() else {
+        return false;
+    };
+    has_failed(&mut client)
+        || wanted.whole_cluster
+            && Finder::new(&mut client, &wanted.endpoint.credentials)
+                .and_then(|mut finder| finder.primaries())
+                .is_ok_and(|mut all| {
+                    all.iter_mut()
+                        .any(|primary| has_failed(&mut primary.client))
+                })
 }
 
 /// Fails if the server can't be copied by the wanted method.
@@ -191,16 +202,8 @@ fn check_server(client: &mut Client, wanted: &BackupOptions) -> Result<(), Failu
             "{address} is a plain-port, which hides the server's role: use its main port"
         )));
     }
-    if wanted.method == Method::Replication
-        && Memory::of(&info).is_some_and(|memory| !memory.bears_full_sync())
-    {
-        let why = "the server is too full for the replication backlog that a snapshot creates";
-        if wanted.avoids_backlog {
-            return Err(Failure::NoRoom(why.to_owned()));
-        }
-        complain(format_args!(
-            "{why}, so its writes may evict up to repl-backlog-size of keys"
-        ));
+    if wanted.method == Method::Replication {
+        check_room(client.address(), &info, wanted)?;
     }
     Ok(())
 }

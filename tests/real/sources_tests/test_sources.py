@@ -34,6 +34,13 @@ class Harm(ImportTest):
             copy.ask("DEL", "", *{*copy.ask("KEYS", "*")} - {*source.ask("KEYS", "*")})
             self.assert_import(0, source, copy, "--verify")
 
+    def test_no_full_node_of_a_cluster_gets_a_backlog(self) -> None:
+        nodes = self.nodes(REDIS8, 2, ["--repl-backlog-size", "20mb", "--maxmemory-policy", "allkeys-lru"])
+        nodes[1].ask("CONFIG", "SET", "maxmemory", figure(nodes[1], "used_memory") + 3_000_000)
+        for named in nodes:
+            self.assert_tool(0, "backup", named.folder / "backups", "--cluster", "--from", named.address)
+            self.assertEqual(figure(nodes[1], "repl_backlog_active"), 0)
+
     def nearly_full_cache(self, creation: str) -> Node:
         """Has 1.5 MB of room, and the key `large`. The script `creation` makes it, and may use `long`, which has 100 KB."""
         source = self.cluster.server(REDIS8, ["--maxmemory-policy", "volatile-lru", "--latency-tracking", "no", "--rdbcompression", "no"])

@@ -5,9 +5,9 @@
 //! not certain are fetched in another round.
 
 use super::link::{Link, Request, unwritten};
-use super::{Brought, Failure, Source, compatible_libraries, origin};
+use super::{BackupOptions, Brought, Failure, Source, check_room, compatible_libraries, origin};
 use crate::progress::ProgressLine;
-use crate::reach::client::{Client, Credentials, text_of};
+use crate::reach::client::{Client, text_of};
 use crate::reach::nodes::nodes;
 use crate::reach::primaries::{Finder, Primary};
 use crate::{complain, now};
@@ -35,7 +35,7 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// Backup source for the cluster of a node.
 pub(super) struct Cluster<'a> {
-    pub(super) credentials: &'a Credentials,
+    pub(super) wanted: &'a BackupOptions,
 }
 
 /// The snapshot of one primary, in a temporary file of the draft, and the slots to take from it.
@@ -55,7 +55,8 @@ impl Source for Cluster<'_> {
         let mut origin = origin(&mut client)?;
         origin.copied_from = Some(now().to_string());
         let mut copying = Copying {
-            finder: Finder::new(&mut client, self.credentials)?,
+            finder: Finder::new(&mut client, &self.wanted.endpoint.credentials)?,
+            wanted: self.wanted,
             owned: slots_of(&nodes(&mut client)?.required()?),
             cut_snapshots: Mutex::default(),
             copied: SlotSet::default(),
@@ -119,6 +120,7 @@ fn slots_of<'n>(nodes: impl IntoIterator<Item = &'n NodeInfo>) -> SlotSet {
 /// Progress of a backup.
 struct Copying<'a> {
     finder: Finder<'a>,
+    wanted: &'a BackupOptions,
     /// The slots for which any node has named an owner. A single node may not know them all.
     owned: SlotSet,
     /// The slots of `parts`, each of which is in one of them.
@@ -133,12 +135,21 @@ impl Copying<'_> {
         self.owned.difference(&self.copied)
     }
 
+    fn primaries_with_room(&mut self) -> Result<Vec<Primary>, Failure> {
+        let mut all = self.finder.primaries()?;
+        for primary in &mut all {
+            let info = primary.client.info_section("default")?.required();
+            check_room(&primary.address, &info.unwrap_or_default(), self.wanted)?;
+        }
+        Ok(all)
+    }
+
     /// Copies all owners of missing slots at once, so that their snapshots are of about the same time.
     ///
     /// # Errors
     /// No slot was copied.
     fn round(&mut self, draft: &Draft<'_>, progress: &mut ProgressLine) -> Result<(), Failure> {
-        let all = self.finder.primaries()?;
+        let all = self.primaries_with_room()?;
         let claims: Vec<NodeInfo> = all
             .iter()
             .flat_map(|primary| primary.view.clone())

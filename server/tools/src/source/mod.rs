@@ -9,10 +9,13 @@ mod scan;
 mod stream;
 mod watch;
 
+use super::complain;
+use super::live::throttle::Memory;
 use super::progress::ProgressLine;
 use super::reach::Trouble;
 use super::reach::client::Client;
 use super::reach::endpoint::Endpoint;
+use super::reach::location::Address;
 use config::identity::redis_version;
 use lua::{Environment, KNOWN_LIBRARY_TIMEOUT, Libraries, Library};
 use persistence::backup::draft::Draft;
@@ -113,7 +116,7 @@ pub(super) fn source(wanted: &BackupOptions) -> Box<dyn Source + '_> {
     let credentials = &wanted.endpoint.credentials;
     match wanted.method {
         Method::Scan => Box::new(scan::Scan { wanted }),
-        _ if wanted.whole_cluster => Box::new(cluster::Cluster { credentials }),
+        _ if wanted.whole_cluster => Box::new(cluster::Cluster { wanted }),
         Method::Files | Method::ProvenFiles => Box::new(files::Files {
             needs_proof: wanted.method == Method::ProvenFiles,
         }),
@@ -122,6 +125,25 @@ pub(super) fn source(wanted: &BackupOptions) -> Box<dyn Source + '_> {
             follow: wanted.follow,
         }),
     }
+}
+
+/// Fails or warns if a full sync would cost keys on the server with this INFO.
+pub(super) fn check_room(
+    address: &Address,
+    info: &str,
+    wanted: &BackupOptions,
+) -> Result<(), Failure> {
+    if Memory::of(info).is_some_and(|memory| !memory.bears_full_sync()) {
+        let why =
+            format!("{address} is too full for the replication backlog that a snapshot creates");
+        if wanted.avoids_backlog {
+            return Err(Failure::NoRoom(why));
+        }
+        complain(format_args!(
+            "{why}, so its writes may evict up to repl-backlog-size of keys"
+        ));
+    }
+    Ok(())
 }
 
 /// Properties of the server, from INFO.
