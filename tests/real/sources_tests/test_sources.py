@@ -314,6 +314,16 @@ class Parts(ImportTest):
             self.assertIn("has lost most keys", self.assert_import(1, large, target, *others, "--once"))
             self.assertEqual(target.ask("DBSIZE"), 99)
 
+    def test_a_pool_of_mixed_versions_keeps_the_expiries_of_fields(self) -> None:
+        old, new = (self.cluster.server(program) for program in ("redis-server", REDIS8))
+        for server, key in ((old, "plain"), (new, "expiring")):
+            server.ask("HSET", key, "a", "x" * 1_200_000, "b", 1)
+        run(new, f"HPEXPIREAT expiring {LATE} FIELDS 1 b")
+        for first, second in ((old, new), (new, old)):
+            target = self.cluster.server(DARTER)
+            self.assert_import(0, first, target, second.address, "--once")
+            self.assertEqual(run(target, "HLEN plain; HPEXPIRETIME expiring FIELDS 2 a b"), [2, [-1, LATE]])
+
     def test_a_database_becomes_the_first_of_a_cluster(self) -> None:
         for size in (1, 2):
             sources, targets = self.nodes(VALKEY, size, ["--cluster-databases", "4"]), self.nodes(DARTER, 2)

@@ -68,14 +68,14 @@ fn successful_calls(line: &str) -> Option<(&str, u64)> {
 }
 
 /// A command of which neither Darter nor the server tells anything counts as a write.
-fn is_write(side: &mut Side, name: &str) -> Result<bool> {
+fn is_write(side: &mut Side, node: usize, name: &str) -> Result<bool> {
     let row = table()
         .by_original_name(name.as_bytes())
         .map(|id| table().row(id));
     if let Some(row) = row.filter(|row| !row.is_container()) {
         return Ok(row.flags.contains(Flags::WRITE));
     }
-    let described = fixed(side.ask_node(0, &[b"COMMAND", b"INFO", name.as_bytes()])?)
+    let described = fixed(side.ask_node(node, &[b"COMMAND", b"INFO", name.as_bytes()])?)
         .and_then(|[command]| elements(command));
     let flags = described
         .ok()
@@ -102,7 +102,7 @@ impl Counters {
             for (name, calls) in info.lines().filter_map(successful_calls) {
                 let writes = match self.commands.get(name) {
                     Some(known) => known.writes,
-                    None => is_write(source, name)?,
+                    None => is_write(source, node, name)?,
                 };
                 let command = now
                     .commands

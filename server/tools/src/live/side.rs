@@ -79,12 +79,13 @@ enum Routing {
 /// The optional commands that the servers support. All fields are false until [`Side::for_reading`] has probed the servers.
 #[derive(Default)]
 pub(crate) struct Features {
+    /// True if any server is one.
     pub(crate) is_dragonfly: bool,
     /// True if it has PEXPIRETIME. Otherwise expiries are only known to within the delay of a reply.
     pub(crate) has_exact_expiries: bool,
     /// True if it has HPEXPIRETIME.
     pub(super) has_field_expiries: bool,
-    /// False if its version shows that no field expires. A refusal of HPEXPIRETIME does not show that.
+    /// False if the versions of all servers show that no field expires. A refusal of HPEXPIRETIME does not show that.
     pub(super) may_expire_fields: bool,
     /// True once a server has refused one.
     pub(super) refuses_transactions: bool,
@@ -201,18 +202,23 @@ impl Side {
         self.check_layout()?;
         // A copy should not make all keys look used. Servers before 7.2 refuse this.
         self.prefer(&["CLIENT", "NO-TOUCH", "ON"])?;
-        let info = self.info(0, "server")?.unwrap_or_default();
+        let mut is_dragonfly = false;
+        let mut expiring_nodes = 0;
+        for node in self.nodes() {
+            let info = self.info(node, "server")?.unwrap_or_default();
+            is_dragonfly |= field(&info, "dragonfly_version").is_some();
+            if may_expire_fields(&info) {
+                expiring_nodes += 1;
+            }
+        }
+        // A cluster is probed at one node, which may be newer than the others.
+        let is_mixed = self.is_cluster() && (1..self.nodes.len()).contains(&expiring_nodes);
         self.features = Features {
-            is_dragonfly: field(&info, "dragonfly_version").is_some(),
+            is_dragonfly,
             has_exact_expiries: self.offers(&[b"PEXPIRETIME", b"darter"])?,
-            has_field_expiries: self.offers(&[
-                b"HPEXPIRETIME",
-                b"darter",
-                b"FIELDS",
-                b"1",
-                b"field",
-            ])?,
-            may_expire_fields: may_expire_fields(&info),
+            has_field_expiries: !is_mixed
+                && self.offers(&[b"HPEXPIRETIME", b"darter", b"FIELDS", b"1", b"field"])?,
+            may_expire_fields: expiring_nodes > 0,
             refuses_transactions: false,
             has_memory_usage: self.offers(&[b"MEMORY", b"USAGE", b"darter"])?,
             has_samples: self.offers(&[b"MEMORY", b"USAGE", b"darter", b"SAMPLES", b"1"])?,
