@@ -374,3 +374,14 @@ class Parts(ImportTest):
         self.assertEqual(running.log.read_text().count("NOT COPIED"), 1)
         run(selected, "XREADGROUP GROUP g me COUNT 1 STREAMS small large > >")
         running.expect("\nNOT COPIED: the source ran XREADGROUP after the switch: 2 keys")
+
+    def test_a_late_write_is_named_although_the_target_got_the_same(self) -> None:
+        source, target = self.pair()
+        run(source, "SET app:count 1; RPUSH app:jobs a; XADD app:log 1 a b; XGROUP CREATE app:log g 0")
+        running = self.start(source, target, "--match", "app:*", "--once", "--watch", PATIENCE, wait_for="Watching")
+        for server in (target, source):
+            run(self.connect(server), "MULTI; INCR app:count; LPOP app:jobs; XREADGROUP GROUP g me STREAMS app:log >; EXEC")
+        for key in ("count", "jobs", "log"):
+            running.expect(f'"app:{key}"')
+        source.ask("FUNCTION", "LOAD", LIBRARY)
+        running.expect("NOT COPIED: the source ran FUNCTION|LOAD")

@@ -119,8 +119,8 @@ impl Copier {
         Ok(keys)
     }
 
-    /// The selected keys that differ, among those that announcements may mean and these streams.
-    pub(super) fn changed(
+    /// The selected keys that announcements may mean, and these streams.
+    pub(super) fn suspects(
         &mut self,
         announced: &[Key],
         streams: Option<Scope>,
@@ -131,8 +131,13 @@ impl Copier {
                 .into_iter()
                 .flat_map(|scope| self.notes.streams.names(scope)),
         );
+        Ok(Vec::from_iter(keys))
+    }
+
+    /// The keys that differ between the sides, among any number of `keys`.
+    pub(super) fn changed(&mut self, keys: &[Key]) -> Result<Vec<Key>> {
         let mut changed = Vec::new();
-        for batch in Vec::from_iter(keys).chunks(self.source.throttle.batch_keys()) {
+        for batch in keys.chunks(self.source.throttle.batch_keys()) {
             changed.extend(self.comparison().differing(batch.to_vec())?);
         }
         Ok(changed)

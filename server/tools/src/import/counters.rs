@@ -23,7 +23,7 @@ struct Command {
 }
 
 /// True for a write that changes function libraries, search indexes or their dictionaries.
-fn changes_definitions(name: &str) -> bool {
+pub(super) fn changes_definitions(name: &str) -> bool {
     let is_of_keys = ["ft.sug", "ft.add", "ft.safeadd", "ft.del"]
         .iter()
         .any(|start| name.trim_start_matches('_').starts_with(start));

@@ -2,7 +2,7 @@
 
 use super::changes::ANY_DB;
 use super::copier::Copier;
-use super::counters::Counters;
+use super::counters::{Counters, changes_definitions};
 use super::feed::{Feed, Way};
 use super::fingerprints::{Fingerprints, Written};
 use super::streams::Scope;
@@ -160,18 +160,20 @@ fn report_new_writes(
         return Ok(has_writes);
     }
     // The writers of the other keys go on.
-    let differing = copier.changed(&announced, Scope::of(&commands, feed.way))?;
+    let suspects = copier.suspects(&announced, Scope::of(&commands, feed.way))?;
+    let differing = OrderedSet::from_iter(copier.changed(&suspects)?);
     let present = copier.notes.fingerprints.take();
     let names = OrderedSet::from_iter(announced.iter().map(|key| &key.name));
     let has_evicted = counters.evictions != at_switch.evictions;
     let mut written = Vec::new();
     let mut doubtful = Vec::new();
-    for key in differing {
+    for key in suspects {
         let is_announced = names.contains(&&key.name);
         match present.written_since(&at_switch.fingerprints, &key, is_announced, has_evicted) {
             Written::No => {}
-            Written::Perhaps => doubtful.push(key),
-            Written::Yes => written.push(key),
+            Written::Yes if differing.contains(&key) => written.push(key),
+            // Equal sides may each have got the same write, or have only expired the same field.
+            Written::Yes | Written::Perhaps => doubtful.push(key),
         }
     }
     if !written.is_empty() {
@@ -179,7 +181,9 @@ fn report_new_writes(
     }
     let has_doubts = !doubtful.is_empty()
         || feed.way == Way::Passes
-        || commands.iter().any(|name| feed.way.misses_keys_of(name));
+        || commands
+            .iter()
+            .any(|name| feed.way.misses_keys_of(name) || changes_definitions(name));
     if has_doubts {
         tell("PERHAPS NOT COPIED", &doubtful);
     }

@@ -103,10 +103,10 @@ impl Session<'_> {
             return Ok(false);
         }
         let announced = self.feed.changes().take(usize::MAX);
-        let is_spared = self
+        let suspects = self
             .copier
-            .changed(&announced, Scope::of(writes, self.feed.way))?
-            .is_empty();
+            .suspects(&announced, Scope::of(writes, self.feed.way))?;
+        let is_spared = self.copier.changed(&suspects)?.is_empty();
         announced
             .iter()
             .for_each(|key| self.feed.changes().add(key.db, &key.name));
