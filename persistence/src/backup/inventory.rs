@@ -15,6 +15,7 @@
 //!   missing-slots = "5461-16383"           only for a node of a cluster
 //!   unowned-slots = "0-9"                  only for a cluster in which slots have no owner; `left-out` says it, too
 //!   left-out = ["Bloom filters: 2 keys"]   only if a conversion has lost data
+//!   settings = ["dbfilename a.rdb"]        the parameters that a restore needs, unless they have their defaults
 //!
 //!   [[file]]
 //!   name = "dump.rdb"
@@ -83,6 +84,9 @@ pub struct Origin {
     /// Descriptions of the server's data that the backup does not have.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
+    /// Parameters of the server, each as its name, a blank and its value.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<String>,
 }
 
 /// The words around the slots in the line of `left-out` that names slots without an owner. Backups without the field `unowned-slots`
@@ -90,6 +94,19 @@ pub struct Origin {
 const UNOWNED: [&str; 2] = ["the slots ", ", which have no owner"];
 
 impl Origin {
+    /// The value of a parameter, if it was recorded.
+    pub fn setting(&self, parameter: &str) -> Option<&str> {
+        let mut lines = self.settings.iter();
+        lines.find_map(|line| line.strip_prefix(parameter)?.strip_prefix(' '))
+    }
+
+    /// The name that a parameter gives to a file or directory. A path does not count, as it could lead out of the data directory.
+    pub fn file_name<'n>(&'n self, parameter: &str, default: &'n str) -> &'n str {
+        self.setting(parameter)
+            .filter(|name| !name.contains('/') && !matches!(*name, "" | "." | ".."))
+            .unwrap_or(default)
+    }
+
     /// Records the slots that have no owner in the cluster.
     pub fn set_unowned_slots(&mut self, slots: String) {
         self.left_out.push(UNOWNED.join(&slots));
@@ -280,6 +297,10 @@ mod tests {
                 missing_slots: Some("0-9".to_owned()),
                 unowned_slots: Some("10-11".to_owned()),
                 left_out: vec!["a key".to_owned()],
+                settings: vec![
+                    "dbfilename a.rdb".to_owned(),
+                    "appenddirname ../log".to_owned(),
+                ],
             },
             files: vec![Kept {
                 name: "log/a.1.base.rdb".to_owned(),
@@ -354,6 +375,13 @@ sha256 = "d78da3de5f4c65609c4f1b0877147798fb450eae51bd8a0a3e2af868e240d0ca"
             let text = good.replacen(from, to, 1);
             assert!(text != good && Inventory::parse(&text).is_err(), "{to}");
         }
+    }
+
+    #[test]
+    fn recorded_names_stay_inside_the_directory() {
+        let origin = inventory(b"").origin;
+        assert_eq!(origin.file_name("dbfilename", "default"), "a.rdb");
+        assert_eq!(origin.file_name("appenddirname", "default"), "default");
     }
 
     #[test]

@@ -102,14 +102,18 @@ impl Restoration<'_> {
         name: &str,
         draft: &mut Draft<'_>,
     ) -> Result<(), RestoreFault> {
-        self.check_start(self.inventory.made)?;
+        let Inventory { made, origin, .. } = self.inventory;
+        self.check_start(*made)?;
         if self.appendonly != Some(true) {
-            self.copy(name, name, None, draft)?;
+            self.copy(name, origin.file_name("dbfilename", name), None, draft)?;
         }
         if self.appendonly == Some(false) {
             return Ok(());
         }
-        let folder = Folder::new(LOG_FOLDER, LOG_NAME);
+        let folder = Folder::new(
+            origin.file_name("appenddirname", LOG_FOLDER),
+            origin.file_name("appendfilename", LOG_NAME),
+        );
         let (base, mut manifest) = (folder.base_name(1, true), Manifest::default());
         let path = folder.file(&base).display().to_string();
         manifest.replace_base(base, 1, 0);

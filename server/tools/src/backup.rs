@@ -12,7 +12,7 @@ use super::reach::nodes::{Coverage, own_id};
 use super::reach::primaries::Finder;
 use super::reach::reply::field;
 use super::source::{BackupOptions, Brought, Failure, Method, check_room, source};
-use super::{complain, look_at, now, say};
+use super::{complain, look_at, now, say, settings};
 use persistence::backup::INVENTORY;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Inventory;
@@ -240,7 +240,7 @@ fn write(
     };
     let cannot = |error| format!("can't write to {}: {error}", folder.display());
     let mut draft = begin_draft(place, folder).map_err(cannot)?;
-    let mut brought = source(wanted).pour(client, &mut draft, progress)?;
+    let mut brought = pour(client, wanted, &mut draft, progress)?;
     let fault = brought.fault.take();
     // Slots may have left meanwhile. A recording also ends when its server does, and stays valid.
     if let Some(node) = node {
@@ -281,6 +281,24 @@ fn write(
             path.display()
         ))),
     }
+}
+
+/// Copies the data, and notes the parameters that its restore needs.
+fn pour(
+    mut client: Client,
+    wanted: &BackupOptions,
+    draft: &mut Draft<'_>,
+    progress: &mut ProgressLine,
+) -> Result<Brought, Failure> {
+    // A joined or converted snapshot is for another server.
+    let settings = if wanted.whole_cluster || wanted.target.is_some() {
+        Vec::new()
+    } else {
+        settings::read(&mut client)?
+    };
+    let mut brought = source(wanted).pour(client, draft, progress)?;
+    brought.origin.settings = settings;
+    Ok(brought)
 }
 
 /// Reads all files of a draft back.

@@ -20,6 +20,7 @@ mod pruning;
 mod reach;
 mod replay;
 mod restore;
+mod settings;
 mod source;
 mod truncate;
 mod upload;

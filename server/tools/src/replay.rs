@@ -5,10 +5,12 @@ use super::leftovers::scratch;
 use super::progress::ProgressLine;
 use super::reach::client::{Client, Credentials};
 use super::reach::location::Address;
+use super::settings::{replay_options, snapshot_name};
 use data::resp::value::Value;
 use persistence::aof::folder::Folder;
 use persistence::aof::manifest::Manifest;
 use persistence::backup::draft::Draft;
+use persistence::backup::inventory::Origin;
 use persistence::disk::{RealDisk, folder_of};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use std::fs::{self, File};
@@ -33,15 +35,18 @@ struct Replayer {
     child: Option<Child>,
 }
 
-/// Adds `dump.rdb` to `draft`, with the data of the log whose manifest has this path in it.
+/// Adds a snapshot to `draft`, with the data of the log whose manifest has this path in it.
 ///
 /// # Errors
 /// The reason, for the user.
 pub(super) fn add_snapshot(
     draft: &mut Draft<'_>,
     manifest: &Path,
+    origin: &Origin,
     progress: &mut ProgressLine,
 ) -> Result<(), String> {
+    let options = replay_options(origin)?;
+    let name = snapshot_name(origin);
     let scratch =
         scratch().map_err(|error| format!("can't make a temporary directory: {error}"))?;
     let mut replayer = Replayer {
@@ -53,11 +58,11 @@ pub(super) fn add_snapshot(
     let made = replayer
         .link_files(&draft.folder().join(manifest))
         .and_then(|()| {
-            replayer.load_and_save(progress)?;
+            replayer.load_and_save(&options, progress)?;
             let mut snapshot = replayer.snapshot()?;
             let all = snapshot.metadata()?.len();
-            draft.copy("dump.rdb", &mut snapshot, &mut |done| {
-                progress.show("copying dump.rdb", done, all)
+            draft.copy(name, &mut snapshot, &mut |done| {
+                progress.show(format_args!("copying {name}"), done, all)
             })
         });
     made.map_err(|error| error.to_string())
@@ -80,9 +85,9 @@ impl Replayer {
         log.write_manifest(&RealDisk, &manifest)
     }
 
-    fn load_and_save(&mut self, progress: &mut ProgressLine) -> io::Result<()> {
+    fn load_and_save(&mut self, options: &[String], progress: &mut ProgressLine) -> io::Result<()> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(OPTIONS.split_whitespace());
+        command.args(OPTIONS.split_whitespace()).args(options);
         // That file is for the real server, and may name its directory, its password or its primary.
         command.env_remove("DARTER_DEFAULTS");
         command.arg("--unixsocket").arg(&self.socket);

@@ -7,6 +7,7 @@ use super::progress::ProgressLine;
 use super::reach::endpoint::LoginArguments;
 use super::reach::location::Location;
 use super::replay::add_snapshot;
+use super::settings::snapshot_name;
 use super::upload::Upload;
 use super::{look_at, say};
 use cluster::slots::SlotSet;
@@ -266,7 +267,11 @@ fn upload(
             })?;
             let data = scratch.folder().join("data");
             rebuild(disk, backup, inventory, &data, arguments.to, Some(false))?;
-            upload.run(&RealDisk, &data.join("dump.rdb"), &mut progress)
+            upload.run(
+                &RealDisk,
+                &data.join(snapshot_name(&inventory.origin)),
+                &mut progress,
+            )
         }
     };
     let keys = keys.map_err(Failed::For)?;
@@ -318,7 +323,7 @@ fn rebuild(
     })?;
     look_at(&draft, &mut progress).map_err(Failed::For)?;
     if let Some(manifest) = only_log.filter(|_| appendonly != Some(true)) {
-        add_snapshot(&mut draft, &manifest, &mut progress).map_err(|why| {
+        add_snapshot(&mut draft, &manifest, &inventory.origin, &mut progress).map_err(|why| {
             Failed::For(format!(
                 "can't make a snapshot from the log: {why}. --appendonly yes restores only the log"
             ))

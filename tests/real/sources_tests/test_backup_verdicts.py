@@ -93,3 +93,15 @@ class Verdicts(ImportTest):
             for login in ("", "redis://scanner:p@"):
                 copy = self.restored(login + nodes[0].address, "--cluster", status=status)
                 self.assertEqual(len(copy.ask("FUNCTION", "LIST")), 1 if status else 2)
+
+    def test_a_restore_has_the_settings_and_file_names_of_its_source(self) -> None:
+        settings = "--stream-idmp-maxsize 7 --stream-idmp-duration 900 --hll-sparse-max-bytes 0 --dbfilename a.db --appenddirname b --appendfilename c"
+        source = self.cluster.server(DARTER, [*settings.split(), "--appendonly", "yes"])
+        run(source, "XADD s IDMP p 1 * f v; PFADD log a")
+        copies = [self.restored(source.address, "--files", settings=settings), self.restored(source.address, settings=f"{settings} --appendonly yes")]
+        copies.append(self.cluster.server(DARTER))
+        self.assert_tool(0, "backup", source.folder / "backups", "--files", "--from", source.address)
+        self.assert_tool(0, "restore", source.folder / "backups", "--server", copies[-1].address)
+        for copy in copies:
+            info = by_name(copy.ask("XINFO", "STREAM", "s"))
+            self.assertEqual((info["idmp-maxsize"], info["idmp-duration"], copy.ask("STRLEN", "log")), (7, 900, source.ask("STRLEN", "log")))
