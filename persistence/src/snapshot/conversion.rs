@@ -8,10 +8,10 @@ use std::str::FromStr;
 use engine::time::UnixMillis;
 use engine::value::{Origin, Type, Value};
 
-use super::LoadFault;
 use super::header::Header;
 use super::reader::{RawKey, Record, SnapshotReader};
 use super::stream::SnapshotStream;
+use super::{LoadFault, valkey_api};
 use crate::rdb::format::{Version, opcode};
 use crate::rdb::writer::Writer;
 use crate::rdb::{FaultKind, values};
@@ -178,10 +178,10 @@ impl Conversion<'_> {
         Ok(())
     }
 
-    /// Redis would not start with a library that registers its functions by Valkey's name for the object `redis`.
+    /// Redis can't run, and may not even start with, a library that uses Valkey's name for the object `redis`.
     fn library(&mut self, source: &[u8], writer: &mut Writer<'_>) {
         let text = String::from_utf8_lossy(source);
-        if !self.target.is_valkey && text.contains("server.register_function") {
+        if !self.target.is_valkey && valkey_api::usage(source).is_some() {
             let head = text.lines().next().unwrap_or_default().escape_debug();
             let what =
                 &format!("the library `{head}`, which must call `redis.` instead of `server.`");

@@ -21,6 +21,7 @@ pub mod merge;
 pub mod reader;
 pub mod sequence;
 pub mod stream;
+pub mod valkey_api;
 
 pub use input::unpacked;
 pub use load_fault::LoadFault;

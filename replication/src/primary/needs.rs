@@ -15,6 +15,7 @@ use engine::value::Origin;
 use engine::value::json::Source;
 use persistence::rdb::format::{ValueType, Version};
 use persistence::rdb::{functions_payload, payload, values};
+use persistence::snapshot::valkey_api::{self, Usage};
 
 /// Name of a command that takes arguments, so that a replica can't run the name alone.
 pub type Witness = &'static str;
@@ -148,7 +149,11 @@ fn of_value(payload: &[u8]) -> Option<Witness> {
 }
 
 fn of_library(source: &[u8], ends: Ends) -> Option<Witness> {
-    let is_for_valkey = String::from_utf8_lossy(source).contains("server.register_function");
+    let is_for_valkey = match valkey_api::usage(source)? {
+        Usage::AtLoad => true,
+        // A replica only has to load the library.
+        Usage::InFunctions => String::from_utf8_lossy(source).contains("server.register_function"),
+    };
     (is_for_valkey && ends.replica == Product::Redis).then_some(VALKEY_9)
 }
 

@@ -105,3 +105,10 @@ class Verdicts(ImportTest):
         for copy in copies:
             info = by_name(copy.ask("XINFO", "STREAM", "s"))
             self.assertEqual((info["idmp-maxsize"], info["idmp-duration"], copy.ask("STRLEN", "log")), (7, 900, source.ask("STRLEN", "log")))
+
+    def test_a_library_runs_on_redis_or_is_listed(self) -> None:
+        source = self.cluster.server(DARTER)
+        for start, caller, status in (("redis", "server", 3), ("local api = server api", "redis", 3), ("local server = redis server", "redis", 0)):
+            source.ask("FUNCTION", "LOAD", "REPLACE", f"#!lua name=l\n{start}.register_function('f', function() return {caller}.call('dbsize') end)")
+            copy = self.restored(source.address, "--for-version", "8.8", status=status, program=REDIS8)
+            self.assertEqual(run(copy, "FUNCTION LIST" if status else "FCALL f 0"), [[] if status else 0])
