@@ -112,3 +112,10 @@ class Verdicts(ImportTest):
             source.ask("FUNCTION", "LOAD", "REPLACE", f"#!lua name=l\n{start}.register_function('f', function() return {caller}.call('dbsize') end)")
             copy = self.restored(source.address, "--for-version", "8.8", status=status, program=REDIS8)
             self.assertEqual(run(copy, "FUNCTION LIST" if status else "FCALL f 0"), [[] if status else 0])
+
+    def test_a_scan_keeps_the_state_of_streams_for_redis(self) -> None:
+        source = self.cluster.server(REDIS8, ["--stream-idmp-duration", "9000", "--user", "reader", "on", ">p", "~*", "+@read", "+@connection", "+info"])
+        first, *_ = run(source, "XADD s IDMP p 1 * f v; XGROUP CREATE s g 0; XREADGROUP GROUP g me STREAMS s >")
+        run(source, f"XNACK s g FAIL IDS 1 {first}")
+        copy = self.restored(f"redis://reader:p@{source.address}", program=REDIS8)
+        self.assertEqual(*(run(server, "XADD s IDMP p 1 * f v; XPENDING s g") for server in (source, copy)))

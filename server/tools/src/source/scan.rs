@@ -16,6 +16,7 @@ use crate::reach::client::Client;
 use crate::reach::identity::{Mode, Role};
 use crate::reach::locator::Locator;
 use crate::reach::reply::field;
+use data::resp::value::Value;
 use persistence::backup::draft::Draft;
 use persistence::rdb::format::Version;
 use persistence::snapshot::merge::Merge;
@@ -57,14 +58,10 @@ impl Source for Scan<'_> {
         let mut losses = Losses::default();
         let detail = Detail::common_to(&[&side]);
         let definitions = Definitions::read(&mut side, detail)?;
+        let version = version_for(&mut side)?;
         let mut file = BufWriter::new(draft.create("dump.rdb").map_err(unwritten)?);
-        let mut snapshot = Merge::begin(
-            &mut file,
-            &[Version::V12],
-            unix_now(),
-            compatible_libraries(),
-        )
-        .map_err(unwritten)?;
+        let mut snapshot = Merge::begin(&mut file, &[version], unix_now(), compatible_libraries())
+            .map_err(unwritten)?;
         snapshot
             .add_definitions(
                 definitions.libraries.values().cloned().collect(),
@@ -97,6 +94,26 @@ impl Source for Scan<'_> {
             fault: None,
         })
     }
+}
+
+/// The first version from 12 on in which these servers load all state of their streams. Darter does so in any version.
+fn version_for(side: &mut Side) -> Result<Version> {
+    let mut needed = Version::V12;
+    for node in side.nodes() {
+        let info = side.info(node, "server")?.unwrap_or_default();
+        if field(&info, "darter_version").is_some() {
+            continue;
+        }
+        // A server counts the arguments before it checks permissions, so this works for any user.
+        for (command, version) in [("XCFGSET", Version::V13), ("XNACK", Version::V14)] {
+            if let Value::Error(why) = side.ask_node(node, &[command.as_bytes()])?
+                && why.starts_with(b"ERR wrong number")
+            {
+                needed = needed.max(version);
+            }
+        }
+    }
+    Ok(needed)
 }
 
 /// True if one of the servers is a replica without a link. It may be empty, or of any age.
