@@ -192,7 +192,7 @@ fn is_of_log(path: &Path) -> bool {
     has_kind(path, "manifest") || has_kind(path, "aof")
 }
 
-fn has_end(path: &Path, end: &str) -> bool {
+pub(super) fn has_end(path: &Path, end: &str) -> bool {
     path.as_os_str()
         .as_encoded_bytes()
         .ends_with(end.as_bytes())

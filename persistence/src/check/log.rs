@@ -4,6 +4,7 @@ use std::io::Read;
 use std::path::Path;
 
 use super::finding::{Cause, Finding};
+use super::folder::has_end;
 use super::{Inspector, ManifestPosition};
 use crate::aof::commands::timestamp;
 use crate::aof::repair::hides_commands;
@@ -80,9 +81,13 @@ impl Inspector<'_> {
         scanner: &LogScanner<R>,
         position: ManifestPosition,
     ) -> Finding {
+        // After a power cut an increment may begin with zeros. Any other file is not offered for truncation to nothing.
+        let is_increment = has_end(path, ".incr.aof");
         let cause = match fault {
             LogFault::Disk(error) => Cause::Disk(error),
-            LogFault::Damaged(Damage::NoCommand) if scanner.offset() == 0 => Cause::NeitherKind,
+            LogFault::Damaged(Damage::NoCommand) if scanner.offset() == 0 && !is_increment => {
+                Cause::NeitherKind
+            }
             LogFault::Damaged(damage) => Cause::Damaged(damage),
             LogFault::CutShort => match hides_commands(self.disk, path, scanner.offset()) {
                 Ok(false) => Cause::CutShort {

@@ -70,3 +70,8 @@ class Folders(ImportTest):
         self.assert_tool(0, "backup", self.backups, "--from", self.proxy(self.source, answer))
         self.restore(0)
         self.assertEqual(self.target.ask("GET", "version"), "own")
+
+    def test_only_an_increment_is_cut_to_nothing(self) -> None:
+        for name in ("a.1.incr.aof", "a.1.base.rdb"):
+            (file := self.cluster.folder / name).write_bytes(bytes(512))
+            self.assertEqual("its first 0 bytes" in self.assert_tool(1, "check", file), "incr" in name)
