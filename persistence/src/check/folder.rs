@@ -39,11 +39,7 @@ impl Inspector<'_> {
                 found(Checked { path, verdict });
             }
             Err(_) if has_kind(path, "manifest") => self.manifest(path, found),
-            Err(_) => {
-                let verdict = self.file(path, ManifestPosition::Alone);
-                let path = path.to_owned();
-                found(Checked { path, verdict });
-            }
+            Err(_) => self.single_file(path, found),
         }
     }
 
@@ -73,7 +69,7 @@ impl Inspector<'_> {
         only_file
     }
 
-    /// Checks the snapshots, manifests and logs in a folder. If there is a manifest, files that it does not list are ignored.
+    /// Checks the snapshots, manifests and logs in a folder. If there is a manifest, AOF files that it does not list are ignored.
     /// `known` is a snapshot, whatever its name.
     fn folder(
         &mut self,
@@ -87,6 +83,11 @@ impl Inspector<'_> {
             .filter(|entry| !is_temporary(entry))
             .peekable();
         if manifests.peek().is_some() {
+            for path in
+                entries().filter(|entry| has_snapshot_name(entry) && !has_end(entry, ".base.rdb"))
+            {
+                self.single_file(path, found);
+            }
             return manifests.for_each(|manifest| self.manifest(manifest, found));
         }
         // The folder was never finished, and a server begins it anew.
@@ -106,19 +107,18 @@ impl Inspector<'_> {
             let path = folder_of(part).to_owned();
             found(Checked { path, verdict });
         }
-        let is_snapshot = |entry: &&Path| {
-            known == Some(entry) && !logs.contains(entry)
-                || !is_temporary(entry)
-                    && [".rdb", ".rdb.gz", ".rdb.zst"]
-                        .iter()
-                        .any(|end| has_end(entry, end))
-        };
-        let snapshots = entries().filter(is_snapshot);
+        let snapshots = entries().filter(|entry| {
+            known == Some(*entry) && !logs.contains(entry) || has_snapshot_name(entry)
+        });
         for path in snapshots.chain(logs.iter().copied()) {
-            let verdict = self.file(path, ManifestPosition::Alone);
-            let path = path.to_owned();
-            found(Checked { path, verdict });
+            self.single_file(path, found);
         }
+    }
+
+    fn single_file(&mut self, path: &Path, found: &mut Found<'_>) {
+        let verdict = self.file(path, ManifestPosition::Alone);
+        let path = path.to_owned();
+        found(Checked { path, verdict });
     }
 
     fn manifest(&mut self, path: &Path, found: &mut Found<'_>) {
@@ -185,6 +185,13 @@ impl Inspector<'_> {
 
 fn has_kind(path: &Path, kind: &str) -> bool {
     path.extension() == Some(OsStr::new(kind))
+}
+
+fn has_snapshot_name(path: &Path) -> bool {
+    !is_temporary(path)
+        && [".rdb", ".rdb.gz", ".rdb.zst"]
+            .iter()
+            .any(|end| has_end(path, end))
 }
 
 /// True for a file of an append-only folder.

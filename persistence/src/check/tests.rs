@@ -155,6 +155,11 @@ fn folders_are_checked_by_their_manifest() {
     for path in ["d", "d/log", "d/log/a.manifest"] {
         assert_eq!(check(&[base, increment, manifest, other], path), all);
     }
+    let beside = check(
+        &[base, increment, manifest, ("d/log/dump.rdb", &good[..60])],
+        "d/log",
+    );
+    assert!(beside[0].starts_with("d/log/dump.rdb: 60 "), "{beside:?}");
     let missing = check(&[increment, manifest], "d/log");
     assert_eq!(
         missing[1],
