@@ -74,6 +74,17 @@ pub(super) fn run(
             complain("files in a bucket can't be changed");
             Outcome::Unreadable
         }
+        // A check needs the size of a file, and opens it more than once.
+        _ if path
+            .metadata()
+            .is_ok_and(|entry| !entry.is_file() && !entry.is_dir()) =>
+        {
+            complain(format_args!(
+                "{}: a pipe or device can't be checked: copy it to a file",
+                path.display()
+            ));
+            Outcome::Unreadable
+        }
         Some(until) => super::truncate::run(path, *until),
         None => match Place::for_reading(path) {
             Ok(place) => check(place.disk(), path, *fix),

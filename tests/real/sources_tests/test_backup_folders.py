@@ -75,3 +75,7 @@ class Folders(ImportTest):
         for name in ("a.1.incr.aof", "a.1.base.rdb"):
             (file := self.cluster.folder / name).write_bytes(bytes(512))
             self.assertEqual("its first 0 bytes" in self.assert_tool(1, "check", file), "incr" in name)
+
+    def test_a_pipe_is_not_called_damaged(self) -> None:
+        os.mkfifo(pipe := self.cluster.folder / "pipe.rdb")
+        self.assertIn("copy it to a file", self.assert_tool(2, "check", pipe))
