@@ -20,6 +20,7 @@ use engine::command::args::OwnedArgs;
 use engine::search::schema::Definition;
 use engine::time::UnixMillis;
 use persistence::disk::Disk;
+use persistence::rdb::FaultKind;
 use persistence::rdb::format::ValueType;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::reader::{RawKey, Record, SnapshotReader, is_empty_or_mark};
@@ -54,6 +55,8 @@ pub(super) struct Upload {
     indexes: OrderedSet<Vec<u8>>,
     /// Hashes of the keys that were examined. None unless there are several files.
     examined: Option<HashSet<u64>>,
+    /// True if a file has an empty collection. Servers skip these when they load it, but RESTORE refuses them.
+    has_empty_values: bool,
 }
 
 struct Receiver {
@@ -160,6 +163,7 @@ impl Upload {
             libraries: Vec::new(),
             indexes: OrderedSet::new(),
             examined: None,
+            has_empty_values: false,
         };
         upload.note_receivers()?;
         if !replaces && upload.persist(has_keys)? {
@@ -264,6 +268,7 @@ impl Upload {
                                 .add(&raw.key, raw.db);
                         }
                     }
+                    Err(fault) if fault.kind == FaultKind::Empty => self.has_empty_values = true,
                     Err(fault) if snapshot.may_drop(&raw) => {
                         let what = format!("values that Darter can't read ({})", fault.kind);
                         left_out.entry(what).or_default().add(&raw.key, raw.db);
@@ -358,7 +363,8 @@ impl Upload {
             match reader.next_record().map_err(unreadable)? {
                 Record::Key(raw) => {
                     let key = key_of(&raw);
-                    if selection.has(&key) && !(snapshot.may_drop(&raw) && raw.decode().is_err()) {
+                    let may_skip = self.has_empty_values || snapshot.may_drop(&raw);
+                    if selection.has(&key) && !(may_skip && raw.decode().is_err()) {
                         self.batch_bytes += raw.key.len() + raw.value.len();
                         self.batch.push(Entry {
                             key,
@@ -433,11 +439,7 @@ impl Upload {
             target.nodes().try_for_each(|node| {
                 text_of(target.ask_node(node, words)?)
                     .map(drop)
-.map_err(|why| {
- if why.contains("Function ") && why.contains("already exists") {
- format!("{why} in another library: find that with FUNCTION LIST, and remove it with FUNCTION DELETE")
- } else { why }
-})
+                    .map_err(with_remedy)
                     .map_err(Trouble::Final)
             })
         })?;
@@ -457,6 +459,17 @@ impl Upload {
                 .inspect_err(|_| target.discard_replies())
         });
         sent.map_err(|trouble| String::from(trouble) + &size_hint(&batch))
+    }
+}
+
+/// Adds the remedy to a refusal of FUNCTION LOAD.
+fn with_remedy(why: String) -> String {
+    if why.contains("Function ") && why.contains("already exists") {
+        format!(
+            "{why} in another library: find that with FUNCTION LIST, and remove it with FUNCTION DELETE"
+        )
+    } else {
+        why
     }
 }
 

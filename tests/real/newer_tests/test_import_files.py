@@ -110,6 +110,12 @@ class Files(ImportTest):
             file.write_bytes(damaged)
             self.assert_tool(1, "import", file, "--to", target.address, "--replace")
 
+    def test_an_empty_collection_is_skipped(self) -> None:
+        target = self.cluster.server(DARTER)
+        (file := target.folder / "old.rdb").write_bytes(b"REDIS0009\xfe\0\x02\x01e\0\0\x01a\x01b\xff" + bytes(8))
+        self.assert_tool(0, "import", file, "--to", target.address)
+        self.assertEqual(target.ask("KEYS", "*"), ["a"])
+
     def test_dragonflys_types_are_read_or_named(self) -> None:
         target = self.cluster.server(DARTER)
         values = {"sketch": b"\x23\x02\x01\x00" + bytes(16), **DRAGONFLY}
