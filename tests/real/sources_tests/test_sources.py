@@ -238,6 +238,12 @@ class UnnamedState(ImportTest):
         self.assertEqual((bucket["startTimestamp"], bucket["sum"]), (200, "90"))
         self.assertEqual(run(target, "TS.ADD sales 300 1; TS.RANGE sums - +")[1], [[0, "100"], [100, "100"], [200, "90"]])
 
+    def test_a_last_id_below_a_deleted_entry_arrives(self) -> None:
+        source, target = self.pair([], "redis-server")
+        run(source, f"XADD large 1 a {'b' * 1_200_000}; XADD large 5 a b; XDEL large 5; XSETID large 2")
+        self.assert_import(0, source, target, "--once")
+        self.assertEqual(by_name(target.ask("XINFO", "STREAM", "large"))["last-generated-id"], "2-0")
+
     def test_the_settings_of_small_and_large_streams_arrive(self) -> None:
         options = ["--stream-idmp-maxsize", "7"]
         source, target = (self.cluster.server(program, options) for program in (REDIS8, DARTER))

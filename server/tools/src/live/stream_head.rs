@@ -85,7 +85,7 @@ fn id_in(pairs: &[Value], name: &str) -> Result<u128> {
 }
 
 impl StreamHead {
-    /// None if the stream has state of IDMP or XNACK, which these commands don't show.
+    /// None if the stream has state of IDMP or XNACK, which these commands don't show, or counters that XSETID refuses.
     pub(super) fn read(side: &mut Side, key: &Key) -> Result<Option<StreamHead>> {
         let info = elements(side.ask(key, &[b"XINFO", b"STREAM", &key.name])?)?;
         if number(&info, "pids-tracked").is_some_and(|producers| producers > 0) {
@@ -107,6 +107,10 @@ impl StreamHead {
                 .or(number(&info, "length"))
                 .unwrap_or(0),
         };
+        // Redis 7.0 lets XSETID go below a deleted entry.
+        if counters.last_id < counters.max_deleted {
+            return Ok(None);
+        }
         Ok(Some(StreamHead {
             counters,
             groups: encoded,
