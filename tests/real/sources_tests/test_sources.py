@@ -81,6 +81,11 @@ class Harm(ImportTest):
                 target = self.cluster.server(DARTER)
                 self.assert_harmless(source, 0, "import", source.address, "--to", target.address, "--once")
 
+    def test_elements_of_several_megabytes_are_read_one_by_one(self) -> None:
+        source = self.nearly_full_cache("for i = 1, 606 do redis.call('RPUSH', 'large', i > 600 and string.rep(long, 30) or i) end")
+        source.ask("CONFIG", "SET", "maxmemory", figure(source, "used_memory") + 7_000_000, "client-output-buffer-limit", "normal 8000000 0 0")
+        self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+
     def test_busy_values_are_not_sent_for_each_write(self) -> None:
         source, target = self.pair()
         link = self.connect(source)

@@ -21,6 +21,9 @@ use persistence::rdb::writer::Writer;
 const MAX_ELEMENTS: usize = 4000;
 /// The size in bytes that each further element is assumed to have, while large ones are known to lie ahead.
 const LARGE_ELEMENT_BYTES: u64 = 1 << 20;
+/// If large elements make up most of the rest of a value, the rest is divided into this many pieces. Single elements would take hours
+/// for millions of them.
+const CAUTIOUS_PIECES: u64 = 20_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -278,10 +281,14 @@ impl<'k> Pieces<'k> {
         self.unread_elements = self.unread_elements.saturating_sub(count as u64);
         self.unread_bytes = self.unread_bytes.saturating_sub(memory);
         let expected = memory.saturating_mul(self.unread_elements) / count.max(1) as u64;
-        if self.unread_bytes.saturating_sub(expected) > max_reply_bytes {
-            self.count = self
-                .count
-                .min((max_reply_bytes / LARGE_ELEMENT_BYTES).max(1) as usize);
+        let surplus = self.unread_bytes.saturating_sub(expected);
+        if surplus > max_reply_bytes {
+            let mut max_count = max_reply_bytes / LARGE_ELEMENT_BYTES;
+            // A smaller surplus may be only the rounding of the server's allocator.
+            if surplus > expected {
+                max_count = max_count.min(self.unread_elements / CAUTIOUS_PIECES);
+            }
+            self.count = self.count.min(max_count.max(1) as usize);
         }
     }
 
