@@ -3,6 +3,7 @@
 import os
 import resource
 import subprocess
+import time
 import unittest.mock
 from typing import Any
 
@@ -48,6 +49,16 @@ class Verdicts(ImportTest):
                     self.assertEqual(first.wait(PATIENCE), 0)
                 self.assert_tool(0, "restore", source.folder / "second", "--server", target.address)
                 self.assertEqual(target.ask("GET", "b"), "acknowledged")
+
+    def test_a_user_without_info_gets_no_earlier_snapshot(self) -> None:
+        source = self.cluster.server(REDIS8, ["--user", "blind", "on", ">p", "~*", "+@all", "-info"])
+        run(source, "SET a 1; CONFIG SET repl-diskless-sync no rdb-key-save-delay 2000000")
+        with subprocess.Popen([DARTER, "backup", source.folder / "first", "--from", source.address], stdout=subprocess.DEVNULL) as first:
+            until("the first snapshot", lambda: first.poll() is not None or any(source.folder.glob("temp-*.rdb")))
+            run(source, "SET b acknowledged; CONFIG SET rdb-key-save-delay 0")
+            # The header of a snapshot has whole seconds.
+            time.sleep(1.5)
+            self.assertEqual(self.restored(f"redis://blind:p@{source.address}").ask("GET", "b"), "acknowledged")
 
     def test_the_files_of_a_failing_aof_are_not_whole(self) -> None:
         source = self.cluster.server(DARTER, ["--appendonly", "yes"])

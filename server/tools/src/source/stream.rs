@@ -13,6 +13,7 @@ use engine::effect::stream::encode;
 use persistence::aof::folder::Folder;
 use persistence::aof::manifest::Manifest;
 use persistence::backup::draft::Draft;
+use persistence::backup::inventory::Origin;
 use persistence::moment::Moment;
 use persistence::snapshot::reader::{Record, SnapshotReader};
 use std::time::Duration;
@@ -32,6 +33,46 @@ struct Names {
 }
 
 impl Stream<'_> {
+    /// Copies only a snapshot, into the file `name`.
+    fn pour_snapshot(
+        &self,
+        mut client: Client,
+        mut origin: Origin,
+        name: &str,
+        draft: &mut Draft<'_>,
+        progress: &mut ProgressLine,
+    ) -> Result<Brought, Failure> {
+        let server = client.identify()?;
+        let address = client.address().clone();
+        let began = now();
+        let mut link = Link::open(client, Request::SnapshotOnly)?;
+        let asked = now();
+        receive(&mut link, draft, name, progress)?;
+        let mut made = asked;
+        // Without INFO the link may have joined an earlier snapshot, and only the header tells its time. That save is over now, so
+        // the next one has all writes from before the command.
+        if server.is_none() {
+            if time_of(draft, name, asked) < began {
+                drop(link);
+                draft.take_last().map_err(unwritten)?;
+                link = Link::open(
+                    Client::connect(&address, self.credentials)?,
+                    Request::SnapshotOnly,
+                )?;
+                made = now();
+                receive(&mut link, draft, name, progress)?;
+            }
+            made = time_of(draft, name, made);
+        }
+        (origin.replication_id, origin.replication_offset) =
+            link.start.map(|start| (start.id, start.offset)).unzip();
+        Ok(Brought {
+            origin,
+            made,
+            fault: None,
+        })
+    }
+
     /// The present end of the server's stream. None if the server can't be asked, or has lost its own primary.
     fn offset_of(&self, server: &Identity, address: &Address) -> Option<u64> {
         let mut client = server.reconnect(address, self.credentials).ok()?;
@@ -50,32 +91,13 @@ impl Source for Stream<'_> {
         // A user for replication may be allowed no other command.
         let mut origin = origin(&mut client).unwrap_or_default();
         let names = names(&mut client);
+        if self.follow.is_zero() {
+            return self.pour_snapshot(client, origin, &names.snapshot, draft, progress);
+        }
         let server = client.identify()?;
         let address = client.address().clone();
-        let request = match self.follow.is_zero() {
-            true => Request::SnapshotOnly,
-            false => Request::SnapshotAndStream,
-        };
-        let mut link = Link::open(client, request)?;
+        let mut link = Link::open(client, Request::SnapshotAndStream)?;
         let asked = now();
-        if request == Request::SnapshotOnly {
-            receive(&mut link, draft, &names.snapshot, progress)?;
-            // Without INFO the link may have joined an earlier snapshot, and only the header tells its time.
-            let header = server
-                .is_none()
-                .then(|| Header::read(draft, &names.snapshot));
-            let made = header
-                .flatten()
-                .and_then(|header| header.made)
-                .map_or(asked, |made| made.min(asked));
-            (origin.replication_id, origin.replication_offset) =
-                link.start.map(|start| (start.id, start.offset)).unzip();
-            return Ok(Brought {
-                origin,
-                made,
-                fault: None,
-            });
-        }
         let (base, increment) = (names.log.base_name(1, true), names.log.increment_name(1));
         let inside = |name: &str| names.log.file(name).display().to_string();
         receive(&mut link, draft, &inside(&base), progress).map_err(|why| {
@@ -164,6 +186,12 @@ impl Header {
             made,
         })
     }
+}
+
+/// The time of a snapshot that had begun by the time `asked`.
+fn time_of(draft: &Draft<'_>, name: &str, asked: Moment) -> Moment {
+    let made = Header::read(draft, name).and_then(|header| header.made);
+    made.map_or(asked, |made| made.min(asked))
 }
 
 fn names(client: &mut Client) -> Names {
