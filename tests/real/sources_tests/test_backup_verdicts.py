@@ -1,14 +1,16 @@
 """A backup is called whole only if it has all writes from before the command, by whichever method it is made."""
 
 import os
+import random
 import resource
 import subprocess
 import time
 import unittest.mock
 from typing import Any
 
+from all_writes import Client, Writes, state
 from cluster_nodes import DARTER, PATIENCE, Node, until
-from common import LATE, REDIS8, BinaryLink, by_name, run
+from common import LATE, REDIS8, VALKEY, BinaryLink, by_name, run
 from importing import MANAGED, ImportTest, figure, without
 
 
@@ -130,3 +132,21 @@ class Verdicts(ImportTest):
         run(source, f"XNACK s g FAIL IDS 1 {first}")
         copy = self.restored(f"redis://reader:p@{source.address}", program=REDIS8)
         self.assertEqual(*(run(server, "XADD s IDMP p 1 * f v; XPENDING s g") for server in (source, copy)))
+
+    def test_each_method_restores_drawn_writes_into_the_sources_kind_of_server(self) -> None:
+        sink, seed = self.cluster.server(DARTER), int(os.environ.get("SEED", "0"))
+        for program in (REDIS8, VALKEY, DARTER):
+            settings = "--hll-sparse-max-bytes 0" + " --stream-idmp-duration 86400 --stream-idmp-maxsize 3" * (program != VALKEY)
+            source = self.cluster.server(program, [*settings.split(), "--appendonly", "yes"])
+            run(source, "ACL SETUSER scanner on >p ~* +@all -psync; ACL SETUSER reader on >p ~* +@all -psync -@transaction")
+            writes = Writes(random.Random(seed), sink, has_databases=True)
+            with Client([source]) as client:
+                for _ in range(1500):
+                    client.send(writes.ordinary())
+            methods = [[login + source.address] for login in ("", "redis://scanner:p@", "redis://reader:p@")]
+            for method in methods + [[source.address, "--files"]] * (program == DARTER):
+                with self.subTest(seed=seed, program=program, method=method):
+                    # Valkey does not read the version that a scan writes.
+                    options = ["--for-version", "valkey-9.1"] * (program == VALKEY)
+                    found, expected = state([self.restored(*method, *options, program=program, settings=settings)]), state([source])
+                    self.assertEqual({name: (expected.get(name), found.get(name)) for name in expected | found if expected.get(name) != found.get(name)}, {})
