@@ -1,5 +1,5 @@
-//! Compiles Lua 5.1 from the crate `lua-src`, with a hash function that reads whole strings, a cheaper check for hooks, and a
-//! collector that keeps up with large objects.
+//! Compiles Lua 5.1 from the crate `lua-src`, with a hash function that reads whole strings, a cheaper check for hooks, a
+//! collector that keeps up with large objects, and a watch on the variables of libraries.
 //!
 //! Stock Lua hashes at most 32 bytes of a string. Long strings that differ elsewhere, such as the
 //! jobs of a queue, then collide, and reading N of them takes N² steps.
@@ -43,11 +43,60 @@ const COLLECTOR_PACE: [[&str; 2]; 2] = [
     ],
 ];
 
+/// Changes of `lgc.c` that mark the tables, closures and upvalues of a library.
+const LIBRARY_MARKS: [[&str; 2]; 2] = [
+    [
+        "o->gch.marked = luaC_white(g);",
+        "o->gch.marked = luaC_white(g) | library_mark(L);",
+    ],
+    [
+        "GCObject *o = obj2gco(uv);",
+        "GCObject *o = obj2gco(uv); o->gch.marked |= library_mark(L);",
+    ],
+];
+
+/// The writes of `lvm.c` to existing objects.
+const INSTRUCTION_WRITES: [[&str; 2]; 2] = [
+    [
+        "setobj2t(L, oldval, val);",
+        "note_write(L, h); setobj2t(L, oldval, val);",
+    ],
+    [
+        "setobj(L, uv->v, ra);",
+        "note_write(L, uv); setobj(L, uv->v, ra);",
+    ],
+];
+
+/// The same for `lapi.c`, which all native functions use.
+const NATIVE_WRITES: [[&str; 2]; 5] = [
+    [
+        "setobj2t(L, luaH_set(",
+        "note_write(L, hvalue(t)); setobj2t(L, luaH_set(",
+    ],
+    [
+        "setobj2t(L, luaH_setnum(",
+        "note_write(L, hvalue(o)); setobj2t(L, luaH_setnum(",
+    ],
+    [
+        "hvalue(obj)->metatable = mt;",
+        "note_write(L, hvalue(obj)); hvalue(obj)->metatable = mt;",
+    ],
+    [
+        "clvalue(o)->c.env = ",
+        "note_write(L, clvalue(o)); clvalue(o)->c.env = ",
+    ],
+    [
+        "luaC_barrier(L, curr_func(L), L->top - 1);",
+        "{ note_write(L, curr_func(L)); luaC_barrier(L, curr_func(L), L->top - 1); }",
+    ],
+];
+
 /// The files of which patched copies are compiled.
-const PATCHED: [&str; 3] = ["lstring.c", "lvm.c", "lgc.c"];
+const PATCHED: [&str; 4] = ["lstring.c", "lvm.c", "lgc.c", "lapi.c"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=long_strings.h");
+    println!("cargo::rerun-if-changed=variables.h");
     let out = PathBuf::from(env::var("OUT_DIR")?);
     let source = find_source(&out.join("stock"))?;
     let strings = patched(&source.join("lstring.c"), &[[STOCK_STEP, OUR_STEP]])?;
@@ -55,14 +104,14 @@ fn main() -> Result<(), Box<dyn Error>> {
         out.join("lstring.c"),
         format!("#include \"long_strings.h\"\n{strings}"),
     )?;
-    fs::write(
-        out.join("lvm.c"),
-        patched(&source.join("lvm.c"), &HOOK_CHECK)?,
-    )?;
-    fs::write(
-        out.join("lgc.c"),
-        patched(&source.join("lgc.c"), &COLLECTOR_PACE)?,
-    )?;
+    for (name, changes) in [
+        ("lvm.c", [HOOK_CHECK, INSTRUCTION_WRITES].concat()),
+        ("lgc.c", [COLLECTOR_PACE, LIBRARY_MARKS].concat()),
+        ("lapi.c", NATIVE_WRITES.to_vec()),
+    ] {
+        let text = patched(&source.join(name), &changes)?;
+        fs::write(out.join(name), format!("#include \"variables.h\"\n{text}"))?;
+    }
 
     let mut build = cc::Build::new();
     if env::var_os("CARGO_CFG_DEBUG_ASSERTIONS").is_some() {

@@ -17,6 +17,8 @@ use std::ptr::{self, NonNull};
 
 use engine::table::cell::prefetch;
 
+use crate::variables::VariableWatch;
+
 /// Memory limit of one Lua machine, in bytes.
 pub const LIMIT: usize = 1 << 30;
 /// Alignment that suits all of Lua's objects.
@@ -29,7 +31,10 @@ const SMALL: usize = 1024;
 const MOST_CACHED: usize = 1 << 20;
 
 /// Memory of one Lua machine.
+#[repr(C)]
 pub(super) struct Heap {
+    /// Invariant: this is the first field, where Lua's C code finds it.
+    pub watch: VariableWatch,
     /// The first free block of each class.
     free: [*mut u8; SMALL / STEP + 1],
     cached: usize,
@@ -62,6 +67,7 @@ impl Heap {
         Heap {
             free: [ptr::null_mut(); SMALL / STEP + 1],
             cached: 0,
+            watch: VariableWatch::default(),
             used: 0,
             limit: LIMIT,
         }

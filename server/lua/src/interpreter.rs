@@ -9,7 +9,7 @@ use super::heap::{Heap, reallocate};
 /// A Lua state without libraries.
 pub(super) struct Interpreter {
     state: NonNull<ffi::lua_State>,
-    /// Invariant: only Lua changes the heap, and no reference to it is alive while Lua runs.
+    /// Invariant: no reference to the heap is alive while Lua runs.
     heap: NonNull<Heap>,
 }
 
@@ -30,6 +30,12 @@ impl Interpreter {
     /// The state, valid as long as the interpreter.
     pub(super) fn state(&self) -> *mut ffi::lua_State {
         self.state.as_ptr()
+    }
+
+    /// The heap, for a change while Lua does not run.
+    pub(super) fn heap(&mut self) -> &mut Heap {
+        // SAFETY: see the invariant of `heap`.
+        unsafe { self.heap.as_mut() }
     }
 
     /// Memory allocated by Lua, in bytes.

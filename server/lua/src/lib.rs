@@ -30,6 +30,7 @@ mod standard;
 mod tests;
 mod to_lua;
 mod to_reply;
+mod variables;
 
 pub use call_context::Pause;
 pub use heap::LIMIT as MAX_MACHINE_BYTES;
@@ -41,3 +42,4 @@ pub use machine::Machine;
 pub use random::ScriptRandom;
 pub use running::{Entry, Invocation, Running, Turn};
 pub use script::{FLAG_NAMES, Script, ScriptFlags, Sha};
+pub use variables::SharedMachine;

@@ -5,7 +5,7 @@
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use engine::command::error::{CommandError, printed};
 
@@ -33,6 +33,8 @@ pub struct Library {
     code: usize,
     /// Functions that the library registered.
     pub functions: Vec<Function>,
+    /// True once a call has changed one of its variables. It is set and read under locks of keys, which order the accesses.
+    pub(crate) is_stateful: AtomicBool,
 }
 
 /// First line of a library, `#!lua name=..`.
@@ -105,6 +107,7 @@ impl Library {
             source: source.into(),
             code: named.code,
             functions,
+            is_stateful: AtomicBool::new(false),
         })
     }
 

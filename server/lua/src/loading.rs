@@ -1,10 +1,11 @@
 //! Libraries in one Lua machine. A machine loads a library at the first call of one of its functions, and again after that
-//! library has changed. It also runs the library's code again after an undone call, whose changes of the library's variables
-//! would mislead the repeated call.
+//! library has changed. See [`crate::variables`] for its variables.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::CStr;
+use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use engine::command::error::CommandError;
@@ -18,7 +19,9 @@ use super::names::Name;
 use super::running::new_stack;
 use super::script::ScriptFlags;
 use super::stack::{Kind, Stack};
+use crate::libraries::json_settings::Settings;
 use crate::lua_ref::LuaRef;
+use crate::variables::VariableWatch;
 use std::cell::Cell;
 
 /// The reply to a call of a function that no library has.
@@ -44,22 +47,34 @@ thread_local! {
 #[derive(Default)]
 pub(super) struct Loaded {
     /// The compiled code of libraries, by their names.
-    libraries: HashMap<Vec<u8>, LoadedLibrary>,
+    libraries: HashMap<Vec<u8>, Rc<LoadedLibrary>>,
     /// Functions by their lower-case names.
     functions: HashMap<Vec<u8>, LoadedFunction>,
-    /// The code of the library to which the last run belongs; None for a script.
-    pub called: Option<LuaRef>,
+    /// The library to which the last run belongs; None for a script.
+    pub called: Option<Rc<LoadedLibrary>>,
     generation: u64,
 }
 
-struct LoadedLibrary {
+impl Loaded {
+    /// The settings of `cjson` with which a run begins.
+    pub(super) fn json_settings(&self) -> Settings {
+        self.called
+            .as_ref()
+            .map(|called| called.json.get())
+            .unwrap_or_default()
+    }
+}
+
+pub(super) struct LoadedLibrary {
     library: Arc<Library>,
     code: LuaRef,
+    /// A stateful library may configure `cjson` only in its first call.
+    json: Cell<Settings>,
 }
 
 struct LoadedFunction {
     callback: LuaRef,
-    library: LuaRef,
+    library: Rc<LoadedLibrary>,
     /// The flags that FUNCTION LOAD has seen. None before the first call.
     flags: Option<ScriptFlags>,
 }
@@ -157,17 +172,15 @@ impl Machine {
         libraries: &Libraries,
         name: &[u8],
     ) -> Result<(LuaRef, ScriptFlags), CommandError> {
-        let generation = libraries.generation();
-        if self.loaded.generation != generation {
-            self.unload_changed(libraries);
-            self.loaded.generation = generation;
+        if self.follow_changes(libraries) && self.is_shared {
+            self.collect_all();
         }
         let name = name.to_ascii_lowercase();
         let loaded = self.loaded.functions.get(&name);
         if let Some(found) = loaded
             && let Some(flags) = found.flags
         {
-            self.loaded.called = Some(found.library);
+            self.loaded.called = Some(found.library.clone());
             return Ok((found.callback, flags));
         }
         let (library, function) = libraries.find(&name).ok_or(NO_FUNCTION)?;
@@ -177,17 +190,21 @@ impl Machine {
         }
         let found = self.loaded.functions.get_mut(&name).ok_or(NO_FUNCTION)?;
         found.flags = Some(function.flags);
-        self.loaded.called = Some(found.library);
+        self.loaded.called = Some(found.library.clone());
         Ok((found.callback, function.flags))
     }
 
-    /// True if the machine holds the variables of a library.
+    /// True if the machine has loaded a library.
     pub fn has_libraries(&self) -> bool {
         !self.loaded.libraries.is_empty()
     }
 
-    /// Drops the libraries that were deleted or replaced. The others keep their variables.
-    pub fn unload_changed(&mut self, libraries: &Libraries) {
+    /// Drops the libraries that were deleted or replaced. The others keep their variables. Returns true if it dropped any.
+    pub fn follow_changes(&mut self, libraries: &Libraries) -> bool {
+        let generation = libraries.generation();
+        if std::mem::replace(&mut self.loaded.generation, generation) == generation {
+            return false;
+        }
         let changed = self
             .loaded
             .libraries
@@ -196,10 +213,11 @@ impl Machine {
         let functions = self
             .loaded
             .functions
-            .extract_if(|_, function| codes.contains(&function.library.0));
+            .extract_if(|_, function| codes.contains(&function.library.code.0));
         let callbacks: Vec<_> = functions.map(|(_, function)| function.callback).collect();
-        self.drop_refs(codes.into_iter().map(LuaRef).chain(callbacks));
+        self.drop_refs(codes.iter().copied().map(LuaRef).chain(callbacks));
         self.loaded.called = None;
+        !codes.is_empty()
     }
 
     fn load_library(&mut self, library: &Arc<Library>) -> Result<(), String> {
@@ -207,21 +225,24 @@ impl Machine {
             Some(loaded) => loaded.code,
             None => self.compile_library(library.code())?,
         };
-        self.loaded.libraries.insert(
-            library.name.clone(),
-            LoadedLibrary {
-                library: library.clone(),
-                code,
-            },
-        );
+        let owner = Rc::new(LoadedLibrary {
+            library: library.clone(),
+            code,
+            json: Cell::default(),
+        });
+        self.loaded
+            .libraries
+            .insert(library.name.clone(), owner.clone());
         // FUNCTION LOAD has written the library's lines.
         self.context().log = HeldLog::muted();
+        self.lua.heap().watch.is_marking = true;
         let registered = self.run_library(code, KNOWN_LIBRARY_TIMEOUT);
+        self.lua.heap().watch = VariableWatch::default();
         self.context().log = HeldLog::default();
         for Registered { function, callback } in registered? {
             let loaded = LoadedFunction {
                 callback,
-                library: code,
+                library: owner.clone(),
                 flags: None,
             };
             self.loaded
@@ -231,17 +252,29 @@ impl Machine {
         Ok(())
     }
 
-    /// Forgets the functions of the library that was called last, and with them its variables.
-    pub(super) fn reset_called_library(&mut self) {
-        let Some(library) = self.loaded.called.take() else {
+    /// True if the function that was found last belongs to a library whose variables have changed on any machine.
+    pub fn is_call_stateful(&mut self) -> bool {
+        self.loaded.called.as_ref().is_some_and(|called| {
+            self.lua.heap().watch.has_changed || called.library.is_stateful.load(Ordering::Relaxed)
+        })
+    }
+
+    /// Has to follow each run, while it has its locks. Only the shared machine keeps changes of variables.
+    pub fn settle_variables(&mut self) {
+        let is_stateful = self.is_call_stateful();
+        self.lua.heap().watch.has_changed = false;
+        let Some(called) = self.loaded.called.take().filter(|_| is_stateful) else {
             return;
         };
-        let functions = self
-            .loaded
-            .functions
-            .extract_if(|_, function| function.library.0 == library.0);
-        let callbacks: Vec<LuaRef> = functions.map(|(_, function)| function.callback).collect();
-        self.drop_refs(callbacks.into_iter());
+        if !called.library.is_stateful.swap(true, Ordering::Relaxed) {
+            let name = String::from_utf8_lossy(&called.library.name);
+            tracing::info!(
+                "The library {name} changes its Lua variables, so its functions lock all keys from now on"
+            );
+        }
+        if self.is_shared {
+            called.json.set(self.context().json);
+        }
     }
 
     /// Runs a loaded function with the context's `words` as its arguments, and leaves its reply in the context.

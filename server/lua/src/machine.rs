@@ -15,6 +15,7 @@ use mlua_sys as ffi;
 use super::api;
 use super::call_context::CallContext;
 use super::context_ptr::ContextPtr;
+use super::held_log::HeldLog;
 use super::host::Environment;
 use super::interpreter::Interpreter;
 use super::libraries;
@@ -44,7 +45,9 @@ const SOME_GARBAGE: usize = 32 << 10;
 
 /// A Lua interpreter with the sandbox for scripts.
 pub struct Machine {
-    lua: Interpreter,
+    pub(super) lua: Interpreter,
+    /// True if it belongs into the [`SharedMachine`](crate::SharedMachine).
+    pub is_shared: bool,
     /// The stack on which scripts run; None while a coroutine has it.
     pub(super) call_stack: Option<DefaultStack>,
     context: NonNull<CallContext>,
@@ -83,6 +86,7 @@ impl Machine {
         let mut kept = [LuaRef(0); 3];
         let mut machine = Machine {
             lua,
+            is_shared: false,
             call_stack,
             context,
             globals: kept[0],
@@ -183,7 +187,6 @@ impl Machine {
     pub(super) fn run_script(&mut self, script: LuaRef, name: Sha, keys: usize) {
         let (globals, handler, mut context) = (self.globals, self.handler, self.context());
         self.has_script_arguments = true;
-        self.loaded.called = None;
         let fine = self.protected(&mut |stack| {
             stack.push_ref(globals.0);
             let words = context.call.words.as_args();
@@ -227,6 +230,21 @@ impl Machine {
             self.least_used = self.used_memory();
         }
         self.used_before = self.used_memory();
+    }
+
+    /// Frees all garbage, even at the memory limit.
+    pub(super) fn collect_all(&mut self) {
+        self.lua.heap().allow_overdraft(true);
+        self.protected(&mut |stack| stack.collect_all());
+        self.lua.heap().allow_overdraft(false);
+        self.stack().truncate(0);
+    }
+
+    /// Drops the last run's lines for the log, and its use of `math.random`.
+    pub fn roll_back(&mut self) {
+        let context = &mut *self.context();
+        context.log = HeldLog::default();
+        std::mem::take(&mut context.random).undo(&context.environment.random);
     }
 
     /// Lets the last run take effect outside the machine: in the log, and on the generator of `math.random`.
@@ -274,8 +292,10 @@ impl Machine {
 
     /// Releases references to Lua values.
     pub(super) fn drop_refs(&mut self, mut kept: impl Iterator<Item = LuaRef>) {
-        // The list of free references may need memory. A machine that has none left is not kept.
+        // The list of free references may need memory.
+        self.lua.heap().allow_overdraft(true);
         self.protected(&mut |stack| kept.by_ref().for_each(|kept| stack.drop_ref(kept.0)));
+        self.lua.heap().allow_overdraft(false);
         self.stack().truncate(0);
     }
 }

@@ -94,7 +94,10 @@ impl Running {
         context.call.protocol = Protocol::Resp2;
         context.call.readers = Readers::ALL;
         context.client_protocol = invocation.protocol;
-        context.json = Default::default();
+        if matches!(invocation.entry, Entry::Script(_)) {
+            machine.loaded.called = None;
+        }
+        context.json = machine.loaded.json_settings();
         context.ends = None;
         context.waiting_bytes = machine.used_memory();
         context.turn_began = invocation.now;
@@ -167,16 +170,12 @@ impl Running {
         }
     }
 
-    /// As [`Running::end`], for a run that will be repeated. It leaves no line in the log, no used random number, and no
-    /// change of its library's variables.
+    /// As [`Running::end`], for a run that will be repeated. It leaves no line in the log, and no used random number.
     pub fn undo(mut self, why: &'static str, host: &mut dyn Host) -> Box<Machine> {
         // The script may catch the error, and log it.
         self.context().log = HeldLog::muted();
         let mut machine = self.end(why, host);
-        machine.reset_called_library();
-        let context = &mut *machine.context();
-        context.log = HeldLog::default();
-        std::mem::take(&mut context.random).undo(&context.environment.random);
+        machine.roll_back();
         machine
     }
 

@@ -409,6 +409,12 @@ impl Stack {
         unsafe { ffi::lua_gc(self.0, ffi::LUA_GCSTEP, size) };
     }
 
+    /// Runs a full cycle of the garbage collector.
+    pub(super) fn collect_all(&self) {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::lua_gc(self.0, ffi::LUA_GCCOLLECT, 0) };
+    }
+
     /// Restores the collector's default pace, which `collectgarbage` can change.
     pub(super) fn reset_collector(&self) {
         // SAFETY: see the top of the impl.

@@ -94,6 +94,8 @@ enum State {
     Script(CommandId, SuspendedScript),
     /// A script has ended, and the shards have to commit or undo its writes.
     Ended(UndoStep),
+    /// A script has to be undone, and repeated under all locks.
+    NeedsAllLocks,
 }
 
 impl CrossShardRun {
@@ -136,6 +138,7 @@ impl CrossShardRun {
                 }
                 self.pieces.push(ExecReply::Reply(command, reply));
             }
+            Step::NeedsAllLocks => self.state = State::NeedsAllLocks,
             Step::Suspended(waits) => self.state = State::Script(command, waits),
         }
     }
@@ -152,7 +155,7 @@ impl CrossShardRun {
     fn command(&self) -> Option<CommandId> {
         match self.state {
             State::Script(command, _) => Some(command),
-            State::Between | State::Ended(_) => None,
+            State::Between | State::Ended(_) | State::NeedsAllLocks => None,
         }
     }
 }
@@ -479,7 +482,9 @@ fn resume_cross_shard_run(
         };
     }
     match std::mem::replace(&mut run.state, State::Between) {
-        State::Ended(_) => unreachable!("the step is sent as soon as its script ends"),
+        State::Ended(_) | State::NeedsAllLocks => {
+            unreachable!("the step is sent as soon as its script ends")
+        }
         State::Between => {
             let ran = run.pieces.len();
             if ran == 0
@@ -523,6 +528,10 @@ fn run_units(
     loop {
         let (command, mut waits) = match std::mem::replace(&mut run.state, State::Between) {
             State::Script(command, waits) => (command, waits),
+            State::NeedsAllLocks => {
+                core.scripting.cross_shard.put(exclusive, run);
+                return core.context.engine.give_up(exclusive);
+            }
             State::Ended(step) => return take_undo_step(core, exclusive, run, &step),
             State::Between => match run.units.front().and_then(|unit| unit.command) {
                 Some(command) if is_script(command) && run.needs_record(&core.context) => {

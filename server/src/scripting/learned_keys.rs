@@ -52,6 +52,12 @@ impl KeyRecorder {
         self.is_beyond && self.leaves_slot
     }
 
+    /// Records that the script needs all locks, whatever its keys are.
+    pub fn require_all_locks(&mut self) {
+        self.is_beyond = true;
+        self.leaves_slot = true;
+    }
+
     /// Records the keys of a command that the script calls.
     pub fn note(&mut self, row: &Command, args: &Args<'_>) {
         let words = self.words.as_args();

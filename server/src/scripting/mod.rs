@@ -29,7 +29,7 @@ pub(crate) mod trace_report;
 pub mod traces;
 
 use crate::core::modules::Module;
-use lua::{Libraries, ScriptRandom};
+use lua::{Libraries, ScriptRandom, SharedMachine};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -39,6 +39,8 @@ pub struct SharedScripting {
     pub cache: cache::ScriptCache,
     /// Function libraries.
     pub libraries: Libraries,
+    /// The Lua machine that has the variables of libraries.
+    pub machine: SharedMachine,
     /// Random number generator of scripts.
     pub random: Arc<ScriptRandom>,
     /// True if scripts may call commands that are denied to scripts (DEBUG SET-DISABLE-DENY-SCRIPTS).
@@ -52,6 +54,7 @@ impl SharedScripting {
         SharedScripting {
             cache: Default::default(),
             libraries: Libraries::default(),
+            machine: SharedMachine::default(),
             random: Arc::default(),
             may_call_all: AtomicBool::new(false),
             busy: busy::Busy::default(),

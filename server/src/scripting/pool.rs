@@ -95,6 +95,8 @@ pub enum Step {
     Ended(Vec<u8>),
     /// The script was ended with this error. The caller has to undo its writes.
     Aborted(Vec<u8>),
+    /// The function belongs to a stateful library. The caller has to undo its writes, and to repeat it under all locks.
+    NeedsAllLocks,
     /// The script is suspended: it waits for a command that runs elsewhere, or its time slice is over.
     Suspended(SuspendedScript),
 }
@@ -188,12 +190,12 @@ impl Pool {
         self.least_idle = 0;
     }
 
-    /// Drops the compiled scripts, and with them the idle machines that hold no variables of libraries.
+    /// Drops the compiled scripts, and with them the idle machines that have loaded no library.
     pub fn forget_scripts(&mut self) {
         let shared = &self.process.scripting;
         let generation = shared.cache.generation();
         self.idle.retain_mut(|(machine, _)| {
-            machine.unload_changed(&shared.libraries);
+            machine.follow_changes(&shared.libraries);
             machine.forget_scripts(generation);
             machine.has_libraries()
         });
@@ -205,18 +207,26 @@ impl Pool {
     /// shards needs its own.
     pub fn release_unused(&mut self) {
         Library::release_reader();
+        let shared = &self.process.scripting;
+        shared.machine.release_unused(&shared.libraries);
         if self.least_idle > KEPT {
             self.idle.remove(0);
         }
         self.least_idle = self.idle.len();
     }
 
-    /// Memory used by the idle Lua machines, in bytes.
-    pub fn used_memory(&self) -> usize {
-        self.idle
+    /// Memory used by the idle Lua machines, in bytes. One core counts the shared one.
+    pub fn used_memory(&self, counts_shared: bool) -> usize {
+        let own: usize = self
+            .idle
             .iter()
             .map(|(machine, _)| machine.used_memory())
-            .sum()
+            .sum();
+        if counts_shared {
+            own + self.process.scripting.machine.used_memory()
+        } else {
+            own
+        }
     }
 
     /// Replaces the users whose ACL rules apply to scripts that start afterwards.
@@ -272,10 +282,21 @@ impl Pool {
 
     fn step(&mut self, turn: Turn, mut context: Box<RunContext>, sha: Sha) -> Step {
         match turn {
-            Turn::Ended(machine) => {
+            Turn::Ended(mut machine) => {
                 runtime::thread::count_script();
                 self.forget_slow(&context);
-                if let Some(seen) = context.key_recorder.take() {
+                let is_stateful = machine.is_call_stateful();
+                if is_stateful && !machine.is_shared {
+                    machine.roll_back();
+                    machine.take_reply();
+                    context.traces.clear();
+                    self.keep(machine, context.traces);
+                    return Step::NeedsAllLocks;
+                }
+                if let Some(mut seen) = context.key_recorder.take() {
+                    if is_stateful {
+                        seen.require_all_locks();
+                    }
                     if seen.needs_all_locks() {
                         self.serial_time
                             .add(context.sampled_runs, context.elapsed());
@@ -336,7 +357,11 @@ impl Pool {
         Step::Ended(reply)
     }
 
-    fn keep(&mut self, machine: Box<Machine>, traces: Traces) {
+    fn keep(&mut self, mut machine: Box<Machine>, traces: Traces) {
+        machine.settle_variables();
+        if machine.is_shared {
+            return self.process.scripting.machine.put(machine);
+        }
         let is_current = machine.generation() == self.process.scripting.cache.generation();
         let is_fit = (is_current || machine.has_libraries())
             && machine.has_deprecated_api() == self.settings.scripting.deprecated_api
@@ -376,7 +401,7 @@ impl Pool {
     ) -> Result<Step, CommandError> {
         let wanted = Wanted::of(start, &mut self.digests)?;
         let permissions = Permissions::of(start.caller.user, &self.users)?;
-        let (mut machine, traces) = self.machine()?;
+        let (mut machine, traces) = self.machine_for(&wanted, script_shard)?;
         let found = self.find(&mut machine, &wanted, start);
         let (kept, flags) = match found {
             Ok(found) => found,
@@ -389,6 +414,10 @@ impl Pool {
         if let Err(error) = restrictions.admit(flags, wanted.is_read_only) {
             self.keep(machine, traces);
             return Err(error);
+        }
+        if !machine.is_shared && machine.is_call_stateful() {
+            self.keep(machine, traces);
+            return Ok(Step::NeedsAllLocks);
         }
         let learns = script_shard.is_everything() && self.is_watched(wanted.sha);
         let words = start.args.skip(3);
@@ -428,18 +457,44 @@ impl Pool {
             keys: wanted.keys,
             protocol: start.caller.protocol,
             now: context.began,
-            time_slice: match script_shard.delays_other_cores() {
-                true if runtime::clock::is_simulated() => Some(SIMULATED_FIRST_SLICE),
-                true => Some(FIRST_SLICE),
-                false => self.time_limits.first,
-            },
+            time_slice: self.first_slice(script_shard),
         };
         let turn = Running::begin(machine, invocation, &mut context.host(Some(script_shard)));
         Ok(self.step(turn, context, wanted.sha))
     }
 
+    fn first_slice(&self, script_shard: &ScriptShard<'_>) -> Option<Duration> {
+        if !script_shard.delays_other_cores() {
+            self.time_limits.first
+        } else if runtime::clock::is_simulated() {
+            Some(SIMULATED_FIRST_SLICE)
+        } else {
+            Some(FIRST_SLICE)
+        }
+    }
+
+    /// A function under all locks may not be undoable, so it gets the shared machine even if its library has no state yet.
+    fn machine_for(
+        &mut self,
+        wanted: &Wanted,
+        script_shard: &ScriptShard<'_>,
+    ) -> Result<(Box<Machine>, Traces), CommandError> {
+        if wanted.function.is_none() || !script_shard.is_everything() {
+            return self.machine();
+        }
+        let mut machine = match self.process.scripting.machine.take() {
+            Some(machine)
+                if machine.has_deprecated_api() == self.settings.scripting.deprecated_api =>
+            {
+                machine
+            }
+            _ => self.new_machine(0)?,
+        };
+        machine.is_shared = true;
+        Ok((machine, Traces::default()))
+    }
+
     fn machine(&mut self) -> Result<(Box<Machine>, Traces), CommandError> {
-        const NO_MEMORY: CommandError = CommandError::new("ERR not enough memory");
         let generation = self.process.scripting.cache.generation();
         if self
             .idle
@@ -453,10 +508,15 @@ impl Pool {
         if let Some(idle) = idle {
             return Ok(idle);
         }
+        Ok((self.new_machine(generation)?, Traces::default()))
+    }
+
+    fn new_machine(&self, generation: u64) -> Result<Box<Machine>, CommandError> {
+        const NO_MEMORY: CommandError = CommandError::new("ERR not enough memory");
         let mut environment = environment(self.process.scripting.random.clone());
         environment.has_deprecated_api = self.settings.scripting.deprecated_api;
         let machine = Machine::new(generation, environment);
-        Ok((Box::new(machine.ok_or(NO_MEMORY)?), Traces::default()))
+        machine.map(Box::new).ok_or(NO_MEMORY)
     }
 
     /// Returns the compiled function or script of a command, and its flags.
@@ -673,6 +733,7 @@ impl Pool {
                 out.extend_from_slice(&reply);
                 ScriptResult::Aborted
             }
+            Step::NeedsAllLocks => ScriptResult::NeedsAllLocks,
             Step::Suspended(waits) if waits.pause == Pause::Long => {
                 debug_assert!(self.paused.is_none(), "a shard runs one script at a time");
                 self.paused = Some(waits);

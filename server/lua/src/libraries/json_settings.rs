@@ -3,7 +3,7 @@
 /// Field of a metatable that makes its tables arrays.
 pub(super) const ARRAY_MARK: &str = "__is_cjson_array";
 
-/// Options that a script can change for itself; the defaults apply again to the next script.
+/// Options that a script can change for itself; the defaults apply again to the next script, except within a stateful library.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
     /// True to encode arrays that are too sparse as objects instead of raising an error.

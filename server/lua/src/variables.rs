@@ -1,0 +1,83 @@
+//! The variables of a library exist once, although many machines load it.
+//!
+//! Lua marks the objects that a library creates while it loads, and reports writes to them (`variables.h`). Until the first such
+//! write all copies are equal, so calls run on any machine. That write makes the library stateful. Its calls then need all locks,
+//! under which each function runs on the [`SharedMachine`].
+//!
+//! Invariant: on other machines, no run that has changed a variable takes effect.
+
+use parking_lot::Mutex;
+
+use crate::library::Libraries;
+use crate::machine::Machine;
+
+/// Growth in bytes from which the shared machine collects all garbage. Unlike others, it can't be discarded instead.
+const MAX_GROWTH_BYTES: usize = 64 << 20;
+
+/// The `variable_watch` of `variables.h`.
+#[derive(Default)]
+#[repr(C)]
+pub(super) struct VariableWatch {
+    /// True while a library is loaded.
+    pub is_marking: bool,
+    /// True after a write to a marked object.
+    pub has_changed: bool,
+}
+
+/// The machine of functions that hold all locks. Only one of them runs at a time, on the core of its client.
+#[derive(Default)]
+pub struct SharedMachine(Mutex<Idle>);
+
+#[derive(Default)]
+struct Idle {
+    machine: Option<Box<Machine>>,
+    /// Its least memory since the last full collection.
+    least_bytes: usize,
+}
+
+// SAFETY: an idle machine has no host and no frames. All its pointers and `Rc`s lead to memory that only it reaches, and Lua keeps
+// nothing in a thread.
+unsafe impl Send for Idle {}
+
+impl SharedMachine {
+    /// Takes the machine for a run. If there is none, the caller creates it.
+    pub fn take(&self) -> Option<Box<Machine>> {
+        self.0.lock().machine.take()
+    }
+
+    /// Returns the machine after a run.
+    pub fn put(&self, mut machine: Box<Machine>) {
+        let mut least_bytes = self.0.lock().least_bytes.min(machine.used_memory());
+        if machine.used_memory() - least_bytes > MAX_GROWTH_BYTES {
+            machine.collect_all();
+            least_bytes = machine.used_memory();
+        }
+        *self.0.lock() = Idle {
+            machine: Some(machine),
+            least_bytes,
+        };
+    }
+
+    /// Frees the variables of libraries that were deleted or replaced.
+    pub fn release_unused(&self, libraries: &Libraries) {
+        let idle = &mut *self.0.lock();
+        if let Some(machine) = &mut idle.machine
+            && machine.follow_changes(libraries)
+        {
+            if machine.has_libraries() {
+                machine.collect_all();
+            } else {
+                idle.machine = None;
+            }
+        }
+    }
+
+    /// Memory of the idle machine, in bytes.
+    pub fn used_memory(&self) -> usize {
+        self.0
+            .lock()
+            .machine
+            .as_deref()
+            .map_or(0, Machine::used_memory)
+    }
+}
