@@ -157,3 +157,44 @@ fn a_machine_follows_each_change_of_a_function_that_it_has_called() {
     libraries.flush();
     assert!(machine.function(&libraries, b"f").is_err());
 }
+
+#[test]
+fn only_writes_to_objects_of_the_library_make_it_stateful() {
+    for (code, is_stateful) in [
+        (
+            "local own, m = {t}, n table.insert(own, t[1]) pcall(function() m = m + 1 end) keys[1] = cjson.encode(t)",
+            false,
+        ),
+        ("collectgarbage() n = 1", true),
+        ("collectgarbage() table.sort(t)", true),
+    ] {
+        let environment = || Environment {
+            now: || HOUR,
+            ..environment()
+        };
+        let source = format!(
+            "#!lua name=a\nlocal n, t = 0, {{2}} t[2] = 1 redis.register_function('f', function(keys) {code} return 1 end)"
+        );
+        let library = Library::read(source.as_bytes(), environment(), NEW_LIBRARY_TIMEOUT).unwrap();
+        let libraries = Libraries::default();
+        libraries.add(library, false).unwrap();
+        let mut machine = Box::new(Machine::new(0, environment()).unwrap());
+        let words = OwnedArgs::new();
+        let invocation = Invocation {
+            code: machine.function(&libraries, b"f").unwrap().0,
+            entry: Entry::Function(b"f".to_vec()),
+            words: words.as_args(),
+            keys: 0,
+            protocol: Protocol::Resp2,
+            now: HOUR,
+            time_slice: None,
+        };
+        let Turn::Ended(mut machine) =
+            Running::begin(machine, invocation, &mut TestHost::default())
+        else {
+            panic!("the function has paused")
+        };
+        assert_eq!(machine.take_reply(), b":1\r\n");
+        assert_eq!(machine.is_call_stateful(), is_stateful, "{code}");
+    }
+}

@@ -213,3 +213,55 @@ fn an_undone_call_leaves_nothing_in_the_variables_of_its_library() {
         );
     });
 }
+
+#[test]
+fn each_kind_of_change_of_a_library_is_seen_by_all_later_calls() {
+    // Each pair counts up, and reads the count.
+    const COUNTERS: [[&str; 2]; 8] = [
+        ["n = n + 1", "n"],
+        ["t.inner.n = t.inner.n + 1", "t.inner.n"],
+        ["table.insert(t, 1)", "#t"],
+        ["table.remove(full)", "99 - #full"],
+        ["rawset(t, #t + 1, 1)", "#t"],
+        [
+            "setmetatable(t, {(getmetatable(t) or {0})[1] + 1})",
+            "(getmetatable(t) or {0})[1]",
+        ],
+        ["coroutine.wrap(function() n = n + 1 end)()", "n"],
+        [
+            "n = 1 cjson.encode_max_depth(cjson.encode_max_depth() + 1)",
+            "cjson.encode_max_depth() - 1000",
+        ],
+    ];
+    const KEYS: [&str; 4] = ["1 a", "2 b c", "1 d", "2 a d"];
+    on_all_layouts(|server, client, other| {
+        for (first, [change, read]) in COUNTERS.into_iter().enumerate() {
+            server.ask(client, &format!(
+                "flushall\nfunction load replace \"#!lua name=l\\nlocal n, t, full = 0, {{inner = {{n = 0}}}}, {{}} for i = 1, 99 do full[i] = i end \
+                 redis.register_function('up', function(keys) redis.call('incr', keys[1]); {change} return {read} end) \
+                 redis.register_function('read', function() return {read} end)\""
+            ));
+            for count in 0..4 {
+                let keys = KEYS[(first + count) % 4];
+                assert_eq!(
+                    server.ask(other, &format!("fcall read {keys}")),
+                    format!(":{count}\r\n"),
+                    "{change}"
+                );
+                let mut call = format!("fcall up {keys}");
+                if (first + count).is_multiple_of(3) {
+                    call = format!("multi\n{call}\nexec");
+                }
+                let reply = server.ask([client, other][count % 2], &call);
+                assert!(
+                    reply.ends_with(&format!(":{}\r\n", count + 1)),
+                    "{change}: {reply}"
+                );
+            }
+            assert_eq!(
+                server.ask(client, "incr a\nincr b\nincr d"),
+                ":3\r\n:2\r\n:2\r\n"
+            );
+        }
+    });
+}
