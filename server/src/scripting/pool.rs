@@ -64,7 +64,7 @@ pub struct Pool {
     least_idle: usize,
     /// The script that the engine runs on this core's shard, while it is suspended.
     paused: Option<SuspendedScript>,
-    /// Locks that scripts need beyond their declared keys, learned from earlier runs. Cleared with the script cache.
+    /// Locks that scripts need beyond their declared keys, learned from earlier runs. Cleared when scripts or libraries change.
     learned: HashMap<Sha, LearnedKeys, foldhash::fast::RandomState>,
     pub(crate) serial_time: super::serial_time::SerialTime,
     digests: Digests,
@@ -577,6 +577,7 @@ impl Pool {
     /// Records that this command's script needs more than its declared keys. Its next run under all locks shows which keys
     /// these are. Returns false if earlier runs have shown that it always needs all locks.
     pub fn watch(&mut self, command: CommandId, args: &Args<'_>) -> bool {
+        self.forget_outdated_keys();
         name_of(command, args, &mut self.digests)
             .is_some_and(|sha| self.learned.entry(sha).or_default().is_open())
     }
@@ -586,12 +587,17 @@ impl Pool {
         self.learned.get(&sha).is_some_and(LearnedKeys::is_open)
     }
 
-    fn needs_of(&mut self, sha: Sha) -> Needs {
-        let generation = self.process.scripting.cache.generation();
+    fn forget_outdated_keys(&mut self) {
+        let shared = &self.process.scripting;
+        let generation = shared.cache.generation() + shared.libraries.generation();
         if self.generation != generation {
             self.generation = generation;
             self.learned.clear();
         }
+    }
+
+    fn needs_of(&mut self, sha: Sha) -> Needs {
+        self.forget_outdated_keys();
         self.learned
             .get(&sha)
             .map_or(Needs::Declared, LearnedKeys::needs)

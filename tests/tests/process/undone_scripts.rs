@@ -428,3 +428,20 @@ fn a_time_limit_alone_copies_no_huge_value() {
         log(&server).contains("a copy of a large value")
     });
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_replaced_function_does_not_inherit_the_locks_of_the_old_one() {
+    let server = start("--serving-cores 1");
+    let client = &mut connect(server.address());
+    let load = |client: &mut Client, code: &str| {
+        let library = format!("#!lua name=l\nredis.register_function('f', function() {code} end)");
+        flush(client.queue_words(&["FUNCTION", "LOAD", "REPLACE", &library]));
+    };
+    load(client, "redis.call('lastsave')");
+    run(client, "FCALL f 1 k");
+    load(client, "redis.call('set', 'k', 1) while true do end");
+    run(client, "CONFIG SET busy-reply-threshold 10");
+    client.queue("FCALL f 1 k").send().unwrap();
+    assert_eq!(kill(&server, "FUNCTION UNDO"), "+OK");
+}
