@@ -85,14 +85,15 @@ impl<T: Allocated> Summed<T> {
         self.parts = parts.into();
     }
 
-    /// Removes the part at `index`.
-    pub fn remove(&mut self, index: usize) {
+    /// Removes the part at `index`, and returns it.
+    pub fn remove(&mut self, index: usize) -> T {
         let bytes = self.allocated() - self.parts[index].allocated();
         let mut parts = std::mem::take(&mut self.parts).into_vec();
-        parts.remove(index);
+        let removed = parts.remove(index);
         self.unchanged_bytes = bytes - parts.first().map_or(0, T::allocated);
         self.changed = 0;
         self.parts = parts.into();
+        removed
     }
 
     /// Returns the parts.

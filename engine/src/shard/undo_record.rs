@@ -1,7 +1,8 @@
 //! The undo record: what a script's commands have overwritten on this shard, in the order of their changes.
 //!
 //! A small value is saved whole at its first change, and later changes of its key need no step. Of a large value only
-//! the parts that change are saved, so a step costs about as much as its command. A deleted value moves here.
+//! the parts that change are saved, so a step costs about as much as its command. A deleted value moves here, and
+//! so do the elements of a trim.
 //!
 //! | Change | Saved by |
 //! |---|---|
@@ -32,6 +33,7 @@ use crate::keyspace::database::Database;
 use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
 use crate::value::hash::Hash;
+use crate::value::stream::id::StreamId;
 use crate::value::string::StringValue;
 use crate::value::{Value, ValueRef};
 pub(crate) use commands::CopyLimit;
@@ -41,6 +43,8 @@ pub(super) use former::Former;
 /// Maximum memory for parts of values, in bytes. Unlike whole values they add up if a script changes one again and
 /// again.
 pub const MAX_PART_BYTES: usize = 64 << 20;
+/// Size from which one removal does not count for [`MAX_PART_BYTES`].
+const LARGE_REMOVAL_BYTES: usize = 4 << 20;
 /// A record is reused if it has room for at most this many steps.
 const REUSED_STEPS: usize = 128;
 /// A record is reused if it has room for at most this many bytes of keys and elements.
@@ -57,7 +61,7 @@ pub struct UndoRecord {
     uses: Vec<observers::HeldUse>,
     /// Memory of all other steps and of `uses`, without `bytes`.
     part_bytes: usize,
-    /// Memory of the steps that restore a whole entry, with their copies.
+    /// Memory of the steps that restore a whole entry, with their copies, and of large removals.
     whole_bytes: usize,
     /// The writes that have joined `uses` since the record is full.
     late_writes: HashSet<observers::LateWrite, RandomState>,
@@ -170,6 +174,27 @@ impl UndoRecord {
         if !self.is_full() && !self.has_whole(db, key) {
             self.push(db, key, Former::Access(bits));
         }
+    }
+
+    /// Ends a removal that began with this result of [`UndoRecord::part_bytes`]. A large one takes the memory that its value
+    /// has freed. It must not fill the record, as the next change would then copy the rest of the value.
+    pub(super) fn end_removal(&mut self, bytes_before: usize) {
+        let bytes = self.part_bytes - bytes_before;
+        if bytes >= LARGE_REMOVAL_BYTES {
+            self.part_bytes -= bytes;
+            self.whole_bytes += bytes;
+        }
+    }
+
+    pub(super) fn part_bytes(&self) -> usize {
+        self.part_bytes
+    }
+
+    /// True if the last step has saved a stream's node with this first id.
+    pub(super) fn ends_with_node(&self, first: StreamId) -> bool {
+        self.steps
+            .last()
+            .is_some_and(|step| matches!(step.former, Former::Node(id, _) if id == first))
     }
 
     fn is_full(&self) -> bool {

@@ -102,8 +102,7 @@ pub(super) fn reply_front(reply: &mut ReplyWriter<'_>, list: &List, end: End, co
 /// Removes `count` elements from an end and commits the change.
 pub(crate) fn finish_pop(mut list: Guard<'_, List>, end: End, count: usize) -> Survival {
     let limit = NodeLimit::of(list.limits());
-    list.keep_for_drop(end, count);
-    list.drop_some(end, count);
+    list.drop_at_end(end, count);
     list.settle(limit);
     list.counts(count);
     list.commit(popped(end))

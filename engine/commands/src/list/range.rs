@@ -106,10 +106,8 @@ fn trim(
         let limit = NodeLimit::of(list.limits());
         let len = list.len();
         let (from, count) = span.within(len);
-        list.keep_for_drop(End::Back, len - from - count);
-        list.drop_some(End::Back, len - from - count);
-        list.keep_for_drop(End::Front, from);
-        list.drop_some(End::Front, from);
+        list.drop_at_end(End::Back, len - from - count);
+        list.drop_at_end(End::Front, from);
         list.settle(limit);
         list.counts(len - count);
         list.commit(Event::list("ltrim"));

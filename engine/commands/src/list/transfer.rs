@@ -259,8 +259,7 @@ fn rotate(context: &mut ShardContext<'_>, key: &[u8], element: &[u8], from: End,
         return;
     };
     let limit = NodeLimit::of(list.limits());
-    list.keep_for_drop(from, 1);
-    list.drop_some(from, 1);
+    list.drop_at_end(from, 1);
     list.keep_for_push(to, 1);
     list.make_room(element.len(), 1, limit);
     list.push(to, element, limit);

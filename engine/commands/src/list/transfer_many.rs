@@ -418,8 +418,7 @@ fn rotate(context: &mut ShardContext<'_>, key: &[u8], batch: Batch, ends: Ends) 
         log_pop(&mut list, ends.to.opposite(), count);
     }
     let limit = NodeLimit::of(list.limits());
-    list.keep_for_drop(ends.from, count);
-    list.drop_some(ends.from, count);
+    list.drop_at_end(ends.from, count);
     push(&mut list, ends.to, batch);
     list.settle(limit);
     list.commit(pushed(ends.to));

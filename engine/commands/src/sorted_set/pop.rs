@@ -159,8 +159,7 @@ fn pop(
     }
     let ranks = end.ranks(guard.len(), count);
     guard.counts(ranks.len());
-    guard.keep_ranks(ranks.clone());
-    guard.remove_ranks(ranks);
+    guard.drop_ranks(ranks);
     guard.commit(end.event());
     Ok(())
 }
@@ -226,8 +225,7 @@ pub(crate) fn take(
     };
     let ranks = end.ranks(guard.len(), draft.len());
     guard.counts(ranks.len());
-    guard.keep_ranks(ranks.clone());
-    guard.remove_ranks(ranks);
+    guard.drop_ranks(ranks);
     let mut count = itoa::Buffer::new();
     let count = count.format(draft.len()).as_bytes();
     match log {

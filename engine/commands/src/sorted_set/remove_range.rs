@@ -116,8 +116,7 @@ fn remove(
         guard.leave();
     } else {
         guard.counts(ranks.len());
-        guard.keep_ranks(ranks.clone());
-        guard.remove_ranks(ranks);
+        guard.drop_ranks(ranks);
         guard.commit(Event::sorted_set(event));
     }
     Ok(())

@@ -284,7 +284,7 @@ fn create(
         if guard.group(group.name()).is_some() {
             return Err(NAME_TAKEN);
         }
-        guard.keep_group(group.name());
+        guard.keep_missing_group(group.name());
         guard.add_group(group);
         options.log(args, &mut guard);
         guard.note(Some(event));
@@ -353,8 +353,7 @@ fn destroy(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let mut guard = context.edit::<Stream>(args.at(2))?.ok_or(NEEDS_KEY)?;
-    guard.keep_group(args.at(3));
-    let was_there = guard.remove_group(args.at(3));
+    let was_there = guard.drop_group(args.at(3));
     if was_there {
         guard.note(Some(Event::stream("xgroup-destroy")));
     } else {

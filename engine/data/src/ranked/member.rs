@@ -38,6 +38,12 @@ unsafe impl Send for MemberPtr {}
 unsafe impl Sync for MemberPtr {}
 
 impl MemberBox {
+    /// The member's name.
+    pub fn bytes(&self) -> &[u8] {
+        // SAFETY: the box owns the member, and is borrowed.
+        unsafe { self.ptr().bytes() }
+    }
+
     /// Packs a member. Invariant: `bytes` is shorter than 4 GiB, like every argument of a command.
     pub fn new(score: f64, bytes: &[u8]) -> MemberBox {
         let size = size_class(SCORE + length_len(bytes.len()) + bytes.len());

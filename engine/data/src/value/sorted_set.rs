@@ -25,6 +25,7 @@ use crate::limits::Limits;
 use crate::packed::element::Element;
 use crate::packed::listpack::Listpack;
 use crate::random::Random;
+use crate::ranked::member::MemberBox;
 use crate::table::HashSeed;
 use crate::table::past::PastReads;
 use crate::thin::ThinBox;
@@ -205,7 +206,24 @@ impl SortedSet {
     pub fn remove_ranks(&mut self, ranks: Range<usize>) -> usize {
         match &mut self.0 {
             Form::Packed(packed) => packed.remove_ranks(ranks),
-            Form::Indexed(indexed) => indexed.remove_ranks(ranks),
+            Form::Indexed(indexed) => indexed.remove_ranks(ranks, drop),
+        }
+    }
+
+    /// Removes the members with these ranks, and returns them without a copy. Invariant: [`SortedSet::is_indexed`].
+    pub fn take_ranks(&mut self, ranks: Range<usize>) -> TakenMembers {
+        let Form::Indexed(indexed) = &mut self.0 else {
+            unreachable!("only the large form has separate members")
+        };
+        let mut members = Vec::with_capacity(ranks.len());
+        indexed.remove_ranks(ranks, |member| members.push(member));
+        TakenMembers(members)
+    }
+
+    /// Reverses [`SortedSet::take_ranks`].
+    pub fn put_back(&mut self, members: TakenMembers, limits: &Limits, random: &mut Random) {
+        for member in members.0 {
+            self.insert(member.score(), member.bytes(), limits, random);
         }
     }
 
@@ -233,6 +251,26 @@ impl SortedSet {
             let members = packed.walk(0..packed.len());
             self.0 = Form::Indexed(ThinBox::new(Indexed::from_sorted(members, seed)));
         }
+    }
+}
+
+/// The result of [`SortedSet::take_ranks`].
+pub struct TakenMembers(Vec<MemberBox>);
+
+impl TakenMembers {
+    /// Their approximate memory in bytes.
+    pub fn allocated(&self) -> usize {
+        let overhead = size_of::<MemberBox>() + size_of::<f64>();
+        self.0
+            .iter()
+            .map(|member| overhead + member.bytes().len())
+            .sum()
+    }
+}
+
+impl fmt::Debug for TakenMembers {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} members", self.0.len())
     }
 }
 

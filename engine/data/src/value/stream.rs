@@ -319,14 +319,14 @@ impl Stream {
 
     /// Removes a group. Returns true if it existed.
     pub fn remove_group(&mut self, name: &[u8]) -> bool {
+        self.take_group(name).is_some()
+    }
+
+    /// Removes a group and returns it.
+    pub fn take_group(&mut self, name: &[u8]) -> Option<Group> {
         self.note_group(name);
-        match self.search_group(name) {
-            Ok(index) => {
-                self.groups.remove(index);
-                true
-            }
-            Err(_) => false,
-        }
+        let index = self.search_group(name).ok()?;
+        Some(self.groups.remove(index))
     }
 }
 

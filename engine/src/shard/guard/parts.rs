@@ -34,6 +34,13 @@ impl Steps<'_> {
         self.record.push(self.db, self.key, former);
     }
 
+    /// Adds the steps of one removal.
+    fn push_removed(&mut self, removed: impl IntoIterator<Item = Former>) {
+        let before = self.record.part_bytes();
+        removed.into_iter().for_each(|former| self.push(former));
+        self.record.end_removal(before);
+    }
+
     fn store(&mut self, element: Element<'_>) -> Range<usize> {
         element.with_bytes(|bytes| self.record.store(bytes))
     }
@@ -109,14 +116,16 @@ impl Guard<'_, SortedSet> {
         }
     }
 
-    /// Saves the members with these ranks, which are about to be removed.
+    /// Removes the members with these ranks, and saves them.
     #[inline]
-    pub fn keep_ranks(&mut self, ranks: Range<usize>) {
-        if let Some((set, mut steps)) = self.steps(SortedSet::is_indexed) {
-            let removed = set.walk(ranks);
-            let removed = removed.map(|(member, score)| (steps.store(member), score));
-            let removed = removed.collect();
-            steps.push(Former::Removed(removed));
+    pub fn drop_ranks(&mut self, ranks: Range<usize>) {
+        if self.steps(SortedSet::is_indexed).is_none() {
+            self.remove_ranks(ranks);
+            return;
+        }
+        let removed = self.take_ranks(ranks);
+        if let Some((_, mut steps)) = self.steps(|_| true) {
+            steps.push_removed([Former::Removed(removed)]);
         }
     }
 }
@@ -141,9 +150,36 @@ impl Guard<'_, List> {
         }
     }
 
-    /// Saves `count` elements that are about to be removed from an end.
+    /// Removes `count` elements from an end, and saves them.
     #[inline]
-    pub fn keep_for_drop(&mut self, end: End, count: usize) {
+    pub fn drop_at_end(&mut self, end: End, mut count: usize) {
+        if self.saving != Saving::Nothing {
+            count = self.drop_outer_nodes(end, count);
+            self.keep_for_drop(end, count);
+        }
+        self.drop_some(end, count);
+    }
+
+    /// Removes all but the last few nodes of a removal. Each is freed before the next one is copied. Returns the rest of `count`.
+    fn drop_outer_nodes(&mut self, end: End, mut count: usize) -> usize {
+        let mut removed = Vec::new();
+        while let Some((list, _)) = self.steps(|list| list.chain().is_some())
+            && let Some(chain) = list.chain()
+            && chain.spans_three_nodes(end, count)
+        {
+            let len = chain.end_len(end);
+            removed.push(Former::Nodes(chain.for_drop(end, len)));
+            self.drop_some(end, len);
+            count -= len;
+        }
+        // Two nodes are left, so the entry was not saved whole after these.
+        if let Some((_, mut steps)) = self.steps(|_| true) {
+            steps.push_removed(removed);
+        }
+        count
+    }
+
+    fn keep_for_drop(&mut self, end: End, count: usize) {
         if let Some((list, mut steps)) = self.steps(|list| list.chain().is_some())
             && let Some(chain) = list.chain()
         {
@@ -163,9 +199,8 @@ impl Guard<'_, List> {
         I: IntoIterator<Item = Excerpt>,
     {
         if let Some((list, mut steps)) = self.steps(|list| list.chain().is_some()) {
-            for excerpt in list.chain().map(copy).into_iter().flatten() {
-                steps.push(Former::Nodes(excerpt));
-            }
+            let excerpts = list.chain().map(copy).into_iter().flatten();
+            steps.push_removed(excerpts.map(Former::Nodes));
         }
     }
 }
@@ -185,7 +220,10 @@ impl Guard<'_, Stream> {
             && let Some(place) = stream.nodes().at_or_before(id)
         {
             let (first, node) = stream.nodes().at(place);
-            steps.push(Former::Node(first, node.clone()));
+            // The mark separates the steps of other commands and keys.
+            if !steps.record.ends_with_node(first) {
+                steps.push(Former::Node(first, node.clone()));
+            }
         }
     }
 
@@ -199,7 +237,7 @@ impl Guard<'_, Stream> {
             }
         });
         if let Some((_, mut steps)) = self.steps(|_| true) {
-            changed.into_iter().for_each(|node| steps.push(node));
+            steps.push_removed(changed);
         }
         removed
     }
@@ -216,15 +254,26 @@ impl Guard<'_, Stream> {
         }
     }
 
-    /// Saves a group that is about to be removed, or the absence of one that is about to be created.
-    pub fn keep_group(&mut self, name: &[u8]) {
-        if let Some((stream, mut steps)) = self.steps(|_| true) {
+    /// Saves the absence of a group that is about to be created.
+    pub fn keep_missing_group(&mut self, name: &[u8]) {
+        if let Some((_, mut steps)) = self.steps(|_| true) {
             let stored = steps.record.store(name);
-            steps.push(Former::Group(
-                stored,
-                stream.group(name).cloned().map(Box::new),
-            ));
+            steps.push(Former::Group(stored, None));
         }
+    }
+
+    /// Removes a group, and saves it. Returns true if it existed.
+    pub fn drop_group(&mut self, name: &[u8]) -> bool {
+        // Without this, the change would copy the stream.
+        self.steps(|_| true);
+        let Some(group) = self.take_group(name) else {
+            return false;
+        };
+        if let Some((_, mut steps)) = self.steps(|_| true) {
+            let stored = steps.record.store(name);
+            steps.push_removed([Former::Group(stored, Some(Box::new(group)))]);
+        }
+        true
     }
 
     /// Saves a consumer that is about to be removed, with its pending entries.

@@ -13,6 +13,7 @@ use crate::value::bloom;
 use crate::value::collection::Variant;
 use crate::value::hash::{NewExpiry, Rules};
 use crate::value::list::{End, Excerpt};
+use crate::value::sorted_set::TakenMembers;
 use crate::value::stream::Stream;
 use crate::value::stream::group::{Group, Pending, Progress};
 use crate::value::stream::id::StreamId;
@@ -47,7 +48,7 @@ pub(in crate::shard) enum Former {
     /// A member of a large sorted set, with its score.
     Score(Stored, Option<f64>),
     /// Members that were removed from a large sorted set, with their scores.
-    Removed(Vec<(Stored, f64)>),
+    Removed(TakenMembers),
     /// The end of a list before this many elements were pushed.
     Shorter(End, usize),
     /// The element at an end of a list.
@@ -74,7 +75,7 @@ impl Former {
     /// Heap memory of a step for a part, in bytes.
     pub(super) fn copied_bytes(&self) -> usize {
         match self {
-            Former::Removed(members) => size_of_val(members.as_slice()),
+            Former::Removed(members) => members.allocated(),
             Former::Nodes(excerpt) => excerpt.allocated(),
             Former::Bits(mark) => mark.allocated(),
             Former::Node(_, node) => node.allocated(),
@@ -147,9 +148,7 @@ impl Former {
                 set.remove(&stored[member]);
             }
             (Former::Removed(members), ValueMut::SortedSet(set)) => {
-                for (member, score) in members {
-                    set.insert(score, &stored[member], limits, random);
-                }
+                set.put_back(members, limits, random);
             }
             (Former::Shorter(end, count), ValueMut::List(list)) => list.drop_some(end, count),
             (Former::Element(end, element), ValueMut::List(list)) => {

@@ -1,12 +1,14 @@
 //! Copies of the nodes that a change of a list will touch, with which the change can be reversed node for node.
 
 use std::ops::Range;
+use std::sync::Arc;
 
-use super::node::Node;
+use super::node::{Node, NodeRef};
 use super::quicklist::Quicklist;
 use super::{End, Form, List};
 use crate::memory::Allocated;
-use crate::packed::element::Wanted;
+use crate::packed::element::{Element, Wanted};
+use crate::packed::listpack::Listpack;
 
 /// Number of nodes on each side of an insertion that may be merged or receive the element.
 pub(super) const NEIGHBOURS: usize = 3;
@@ -15,14 +17,81 @@ pub(super) const NEIGHBOURS: usize = 3;
 #[derive(Debug)]
 pub struct Excerpt {
     before: usize,
-    nodes: Vec<Node>,
+    contents: Contents,
     after: usize,
+}
+
+#[derive(Debug)]
+enum Contents {
+    Copies(Vec<Node>),
+    Gaps(Box<Gaps>),
+}
+
+/// The places at which one node loses equal elements. With a copy instead, one match in each node would double the list.
+#[derive(Debug)]
+struct Gaps {
+    element: Arc<[u8]>,
+    /// Ascending offsets.
+    runs: Vec<Range<u32>>,
+    is_plain: bool,
+}
+
+impl Gaps {
+    /// The gaps that the removal of `count` matches from one end leaves in `node`.
+    fn of(node: &Node, element: &Arc<[u8]>, from: End, count: usize) -> Gaps {
+        let wanted = Wanted::new(element);
+        let spared = match from {
+            End::Front => 0,
+            End::Back => node.count_equal(&wanted) - count,
+        };
+        let found = (0_u32..)
+            .zip(node.as_ref().elements())
+            .filter(|(_, other)| other.matches(&wanted));
+        let mut runs: Vec<Range<u32>> = Vec::new();
+        for (offset, _) in found.skip(spared).take(count) {
+            match runs.last_mut() {
+                Some(run) if run.end == offset => run.end += 1,
+                _ => runs.push(offset..offset + 1),
+            }
+        }
+        Gaps {
+            element: element.clone(),
+            runs,
+            is_plain: matches!(node.as_ref(), NodeRef::Plain(_)),
+        }
+    }
+
+    /// Builds the former node from the elements that have stayed.
+    fn fill<'a>(&self, mut rest: impl Iterator<Item = Element<'a>>) -> Node {
+        if self.is_plain {
+            return Node::plain(&self.element);
+        }
+        let (mut pack, mut offset) = (Listpack::new(), 0);
+        for run in &self.runs {
+            for element in rest.by_ref().take((run.start - offset) as usize) {
+                pack.push_back(element);
+            }
+            for _ in run.clone() {
+                pack.push_back(&self.element[..]);
+            }
+            offset = run.end;
+        }
+        for element in rest {
+            pack.push_back(element);
+        }
+        Node::packed(pack)
+    }
 }
 
 impl Excerpt {
     /// Memory of the copies in bytes.
     pub fn allocated(&self) -> usize {
-        self.nodes.iter().map(Node::allocated).sum()
+        match &self.contents {
+            Contents::Copies(nodes) => nodes.iter().map(Node::allocated).sum(),
+            Contents::Gaps(gaps) => {
+                size_of::<Gaps>() + gaps.element.len() + size_of_val(gaps.runs.as_slice())
+            }
+        }
     }
 }
 
@@ -36,7 +105,7 @@ impl<'a> Chain<'a> {
         let end = numbers.end.min(nodes.len());
         Excerpt {
             before: numbers.start,
-            nodes: nodes.range(numbers.start..end).cloned().collect(),
+            contents: Contents::Copies(nodes.range(numbers.start..end).cloned().collect()),
             after: nodes.len() - end,
         }
     }
@@ -57,6 +126,11 @@ impl<'a> Chain<'a> {
     /// Number of elements in the node at an end.
     pub fn end_len(self, end: End) -> usize {
         self.nth_from(end, 0).1.len()
+    }
+
+    /// True if `count` elements at an end lie in at least three nodes.
+    pub fn spans_three_nodes(self, end: End, count: usize) -> bool {
+        self.0.nodes.len() > 2 && count > self.end_len(end) + self.nth_from(end, 1).1.len()
     }
 
     /// Copies the nodes that [`List::drop_some`] changes.
@@ -86,7 +160,7 @@ impl<'a> Chain<'a> {
         Some(self.around(number))
     }
 
-    /// Copies the nodes that [`List::remove_equal`] changes. The excerpts are to be restored from the last to the first.
+    /// Describes the nodes that [`List::remove_equal`] changes. The excerpts are to be restored from the last to the first.
     pub fn for_remove_equal(self, from: End, bytes: &[u8], max: usize) -> Vec<Excerpt> {
         let wanted = Wanted::new(bytes);
         let (mut left, mut changed) = (max, Vec::new());
@@ -97,7 +171,7 @@ impl<'a> Chain<'a> {
             let (number, node) = self.nth_from(from, step);
             let removed = node.count_equal(&wanted).min(left);
             if removed > 0 {
-                changed.push((number, removed == node.len()));
+                changed.push((number, removed));
                 left -= removed;
             }
         }
@@ -106,10 +180,15 @@ impl<'a> Chain<'a> {
         }
         // When a node is restored, those before it are back, and the emptied ones after it are still missing.
         let mut missing = 0;
-        let excerpt = |(number, is_emptied): (usize, bool)| {
-            let mut excerpt = self.excerpt(number..number + 1);
-            excerpt.after -= missing;
-            missing += usize::from(is_emptied);
+        let element: Arc<[u8]> = bytes.into();
+        let excerpt = |(number, removed): (usize, usize)| {
+            let node = &self.0.nodes[number];
+            let excerpt = Excerpt {
+                before: number,
+                contents: Contents::Gaps(Box::new(Gaps::of(node, &element, from, removed))),
+                after: self.0.nodes.len() - number - 1 - missing,
+            };
+            missing += usize::from(removed == node.len());
             excerpt
         };
         changed.into_iter().map(excerpt).collect()
@@ -130,7 +209,14 @@ impl List {
         // The change may have left so little that the list was converted.
         let quick = self.make_quick();
         let end = quick.nodes.len() - excerpt.after;
-        quick.replace_nodes(excerpt.before..end, excerpt.nodes);
+        let nodes = match excerpt.contents {
+            Contents::Copies(nodes) => nodes,
+            Contents::Gaps(gaps) => {
+                let rest = quick.nodes.range(excerpt.before..end);
+                vec![gaps.fill(rest.flat_map(|node| node.as_ref().elements()))]
+            }
+        };
+        quick.replace_nodes(excerpt.before..end, nodes);
     }
 
     /// Returns an element to the node at an end, from which it was removed. Invariant: all later changes have been

@@ -151,7 +151,11 @@ impl Indexed {
         }
     }
 
-    pub(super) fn remove_ranks(&mut self, ranks: Range<usize>) -> usize {
+    pub(super) fn remove_ranks(
+        &mut self,
+        ranks: Range<usize>,
+        mut take: impl FnMut(MemberBox),
+    ) -> usize {
         let before = self.len();
         let mut gone: Vec<Ranked> = Vec::new();
         self.tree.remove_ranks(ranks, |entry| gone.push(entry));
@@ -159,7 +163,9 @@ impl Indexed {
             // SAFETY: the table still owns the member. It is freed only after `remove` has returned it below.
             let bytes = unsafe { member.bytes() };
             self.note(bytes, Some(score), None);
-            drop(self.table.remove(bytes));
+            if let Some(owned) = self.table.remove(bytes) {
+                take(owned);
+            }
         }
         before - self.len()
     }
