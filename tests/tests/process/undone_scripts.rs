@@ -445,3 +445,27 @@ fn a_replaced_function_does_not_inherit_the_locks_of_the_old_one() {
     client.queue("FCALL f 1 k").send().unwrap();
     assert_eq!(kill(&server, "FUNCTION UNDO"), "+OK");
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_large_removal_in_a_script_does_not_double_its_value() {
+    for (fill, removal) in [
+        ("RPUSH k VALUE", "LTRIM k 0 0"),
+        ("RPUSH k VALUE", "LTRIM k -1 -1"),
+        ("RPUSH k VALUE x", "LREM k 0 x"),
+        ("ZADD k # VALUE", "ZREMRANGEBYRANK k 0 -2"),
+        ("XADD k * f VALUE", "XTRIM k MAXLEN 1"),
+    ] {
+        let server = Server::start(1);
+        let client = &mut connect(server.address());
+        let fill = lua(fill, "").replace("'VALUE'", "string.rep('v', 7000) .. i");
+        for start in (0..6000).step_by(200) {
+            let script = format!("for i = {start}, {start} + 199 do {fill} end");
+            assert!(flush(client.queue_words(&["EVAL", &script, "1", "k"]))[0].is_null());
+        }
+        let before = server.peak_resident();
+        assert!(flush(client.queue_words(&["EVAL", &lua(removal, ""), "1", "k"]))[0].is_null());
+        let grown = server.peak_resident().saturating_sub(before);
+        assert!(grown < 20 << 20, "{removal}: {grown} bytes");
+    }
+}
