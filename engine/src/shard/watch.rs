@@ -33,6 +33,8 @@ struct Watch {
     watcher: WatcherId,
     /// The key had already expired when the watch began. Its deletion is no change then.
     expired: bool,
+    /// True if this watcher and all earlier ones of the key are dirty, so that writes can skip them.
+    is_settled: bool,
 }
 
 type KeyName = (DbIndex, Box<[u8]>);
@@ -169,7 +171,11 @@ impl Watches {
         };
         if !is_known {
             keys.push(name);
-            watches.push(Watch { watcher, expired });
+            watches.push(Watch {
+                watcher,
+                expired,
+                is_settled: false,
+            });
         }
     }
 
@@ -196,7 +202,9 @@ impl Watches {
         let Some(watches) = self.by_key.get_mut(&(db, key.into())) else {
             return;
         };
-        for watch in watches {
+        let settled = watches.partition_point(|watch| watch.is_settled);
+        let mut are_dirty = true;
+        for watch in &mut watches[settled..] {
             debug_assert!(
                 self.keys_of.contains_key(&watch.watcher),
                 "a watcher is listed with its keys"
@@ -204,7 +212,9 @@ impl Watches {
             if watch.expired && !exists {
                 // The key counted as missing, and it is missing now.
                 watch.expired = false;
+                are_dirty = false;
             } else {
+                watch.is_settled = are_dirty;
                 self.dirty.insert(watch.watcher);
             }
         }
@@ -287,6 +297,19 @@ mod tests {
         table.unwatch(watcher(2), PartitionMask::ALL);
         assert!(table.is_empty());
         assert!(table.is_clean(watcher(1), PartitionMask::ALL, |_, _| false));
+    }
+
+    #[test]
+    fn writes_skip_only_dirty_watchers() {
+        let mut watches = Watches::default();
+        for number in 0..3 {
+            watches.watch(watcher(number), DB, b"a", number == 1);
+        }
+        watches.touch(DB, b"a", false);
+        watches.dirty.clear();
+        watches.touch(DB, b"a", true);
+        assert!(!watches.dirty.contains(&watcher(0)));
+        assert!(watches.dirty.contains(&watcher(1)));
     }
 
     #[test]
