@@ -670,6 +670,7 @@ fn answer_script(
         None => stand_in.insert(Connection::without_socket(&core.context, conn)),
     };
     let own = caller.protocol;
+    let cluster_modes = caller.cluster;
     caller.set_protocol(called.protocol);
     let waiting = Waiting::Script(exclusive);
     let answered = core.call_session(
@@ -680,6 +681,7 @@ fn answer_script(
         &mut reply,
     );
     caller.set_protocol(own);
+    caller.cluster = cluster_modes;
     if let Some(connection) = connection {
         core.context.connections.put(connection);
     }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use darter_tests::real::crowd::{Count, ask, at_once, connect, flush};
 use darter_tests::real::replicas::{count, follow, until};
-use darter_tests::real::{Client, Reply, Scene, Server};
+use darter_tests::real::{Client, Reply, Scene, Server, free_address};
 
 const ACCOUNTS: u64 = 6;
 
@@ -520,4 +520,15 @@ fn encoders_and_decoders_have_the_details_of_redis() {
             "{condition}"
         );
     }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn readonly_in_a_script_leaves_the_connection_as_it_is() {
+    let bus = free_address().port().to_string();
+    let server = Server::with_options(1, &["--cluster-enabled", "yes", "--cluster-port", &bus]);
+    let client = &mut connect(server.address());
+    assert!(eval(client, "return redis.call('readonly')", &[], &[]).is_ok());
+    let info = ask(client, "CLIENT INFO").to_string();
+    assert!(info.contains("flags=N"), "{info}");
 }
