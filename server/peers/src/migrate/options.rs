@@ -99,7 +99,7 @@ impl MigrateOptions {
     }
 }
 
-/// Finds the keys of MIGRATE: a single key as third argument, or those after KEYS if it is empty.
+/// Finds the keys of MIGRATE: those after KEYS, or else the third argument, even if it is empty.
 pub fn find_keys(args: &Args<'_>) -> Option<Vec<(usize, KeyFlags)>> {
     let single = args.get(3)?;
     if !single.is_empty() {
@@ -116,7 +116,7 @@ pub fn find_keys(args: &Args<'_>) -> Option<Vec<(usize, KeyFlags)>> {
             () => 1,
         };
     }
-    Some(Vec::new())
+    Some(vec![(3, MOVED)])
 }
 
 #[cfg(test)]

@@ -38,6 +38,8 @@ fn commands_keys_and_channels_are_checked() {
             "georadius r 1 1 1 m storedist r",
             Err(Denial::Key(7)),
         ),
+        ("+@all ~a", "migrate h 1  0 0", Err(Denial::Key(3))),
+        ("+@all ~a", "migrate h 1  0 0 keys a", Ok(())),
         ("+@all %R~r", "exists r", Ok(())),
         ("+@all %W~w", "strlen w", Ok(())),
         ("+@all ~a", "strlen b", Err(Denial::Key(1))),
