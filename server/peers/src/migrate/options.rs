@@ -149,6 +149,28 @@ mod tests {
     }
 
     #[test]
+    fn the_checked_keys_are_the_moved_keys() {
+        const WORDS: [&str; 6] = ["", "k", "keys", "auth", "auth2", "copy"];
+        let mut lines = vec![
+            "migrate h 1  0 0".to_owned(),
+            "migrate h 1 k 0 0".to_owned(),
+        ];
+        while let Some(line) = lines.pop() {
+            let args: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
+            let args = args.as_args();
+            if let Ok(options) = MigrateOptions::parse(&args) {
+                let found = find_keys(&args).expect("the call is valid");
+                let keys: Vec<Box<[u8]>> =
+                    found.iter().map(|(at, _)| args.at(*at).into()).collect();
+                assert_eq!(keys, options.keys, "{line}");
+            }
+            if args.len() < 11 {
+                lines.extend(WORDS.map(|word| format!("{line} {word}")));
+            }
+        }
+    }
+
+    #[test]
     fn errors_are_those_of_redis() {
         for (line, error) in [
             ("migrate h 1 k 0 0 nope", "ERR syntax error"),
