@@ -19,6 +19,7 @@
 //! | `FORWARD CACHING` | none | as CLIENT CACHING YES |
 //! | `FORWARD SLOTS` | `[count, age, open]` | the node's slots, the milliseconds since they changed, and how many move by MIGRATE |
 //! | `FORWARD RECEIPT` | `+RECENT` if the node has just published, else `+OK` | all nodes have its messages. Earlier releases reply with an error |
+//! | `FORWARD CANCEL BEYOND [entry ..]` | none | the next command gets NOPERM if it may find keys beyond these patterns. Earlier releases ignore it, as nothing is blocked |
 //!
 //! A refusal is a line that begins with `?`. An error would not do: a script can write, and then return any error.
 //! The refusal of a blocked read of streams ends with `IDS id ..`, which replace `$` in the next attempt.

@@ -5,7 +5,7 @@ use std::cell::OnceCell;
 use crate::key_pattern::Permission;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
-use engine::command::flags::{Acl, Flags};
+use engine::command::flags::Flags;
 use engine::command::keys::KeyFlags;
 use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
@@ -15,6 +15,7 @@ use engine::shard::DbIndex;
 use super::channel_pattern::Named;
 use super::command_rules::as_clients_know_it;
 use super::denial::Denial;
+use super::key_scope::is_search;
 use super::log::{Context, Denied};
 use super::user::User;
 use engine::command::key_arguments::{Found, found_at_all};
@@ -179,10 +180,7 @@ pub fn admit(
 
 /// True if a command finds keys while it runs. A shard can check those only for a user with a ticket.
 fn is_checked_on_shards(command: CommandId) -> bool {
-    let row = table().row(command);
-    is_script(command)
-        || row.acl.contains(Acl::SEARCH)
-        || row.acl.contains(Acl::TIMESERIES) && row.keys.is_empty()
+    is_script(command) || is_search(command)
 }
 
 /// True if `user` may read, or with `writes` also change, every key of database 0 that begins with

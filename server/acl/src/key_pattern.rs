@@ -43,7 +43,7 @@ pub(crate) struct KeyPattern {
     glob: Box<[u8]>,
     /// True if the only special character is a star at the end.
     is_prefix: bool,
-    permission: Permission,
+    pub(super) permission: Permission,
 }
 
 impl KeyPattern {
@@ -67,9 +67,7 @@ impl KeyPattern {
         }
         Ok(KeyPattern {
             glob: glob.into(),
-            is_prefix: glob
-                .strip_suffix(b"*")
-                .is_some_and(|prefix| !prefix.iter().any(|byte| b"*?[\\".contains(byte))),
+            is_prefix: plain_prefix(glob).is_some(),
             permission,
         })
     }
@@ -131,6 +129,12 @@ impl KeyPattern {
         };
         [sign, &self.glob].concat()
     }
+}
+
+/// The text before a final star, if the pattern has no other special character.
+pub(super) fn plain_prefix(glob: &[u8]) -> Option<&[u8]> {
+    glob.strip_suffix(b"*")
+        .filter(|prefix| !prefix.iter().any(|byte| b"*?[\\".contains(byte)))
 }
 
 /// Parses `R`, `W` or both, in any order and case.

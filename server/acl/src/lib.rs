@@ -25,6 +25,7 @@ mod databases;
 pub mod denial;
 pub mod file;
 mod key_pattern;
+pub mod key_scope;
 pub mod log;
 pub mod password;
 pub mod published;

@@ -213,6 +213,23 @@ impl Selector {
             }
     }
 
+    /// Visits the patterns of the keys that are allowed in a database.
+    pub(super) fn each_pattern(
+        &self,
+        db: engine::shard::DbIndex,
+        mut visit: impl FnMut(&[u8], Permission),
+    ) {
+        match &self.keys {
+            _ if !self.databases.has(db.0.into()) => {}
+            Keys::All => visit(b"*", Permission::BOTH),
+            Keys::Of(patterns, _) => {
+                for pattern in patterns {
+                    visit(pattern.glob(), pattern.permission);
+                }
+            }
+        }
+    }
+
     /// Rules for the allowed keys, separated by blanks.
     pub fn key_rules(&self) -> Vec<u8> {
         match &self.keys {

@@ -3,6 +3,7 @@
 use super::core_state::{CoreForwarding, current};
 use crate::core::context::CoreContext;
 use crate::sessions::{Connection, Hold};
+use acl::key_scope::KeyScope;
 use cluster::forwarding::owner::{IncomingLink, WatchedSlots};
 use cluster::forwarding::{ClientId, Event, Identity, Load, Password, Sender, Tracking, Writes};
 use engine::resp::reply::Protocol;
@@ -32,6 +33,8 @@ struct Link {
     grant: Option<Grant>,
     /// Set for a feed: the revision of the users that allows all its subscriptions.
     feed: Option<u64>,
+    /// The keys that the sender allows the next command or transaction to find.
+    scope: Option<KeyScope>,
 }
 
 /// State of a client of `plain-port`, besides that in the machine.
@@ -76,6 +79,15 @@ impl ClientForwarding {
     pub(super) fn grant(&mut self) -> Option<&mut Grant> {
         match self.0.as_deref_mut()? {
             Role::Link(link) => link.grant.as_mut(),
+            Role::Plain(_) | Role::OwnLink => None,
+        }
+    }
+
+    /// Sets the scope of a link's next command. Returns the former scope.
+    #[inline]
+    pub(super) fn replace_scope(&mut self, scope: Option<KeyScope>) -> Option<KeyScope> {
+        match self.0.as_deref_mut()? {
+            Role::Link(link) => std::mem::replace(&mut link.scope, scope),
             Role::Plain(_) | Role::OwnLink => None,
         }
     }

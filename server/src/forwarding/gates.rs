@@ -3,7 +3,7 @@
 use super::class::Class;
 use super::client_state::{client_id, sender};
 use super::core_state::current;
-use super::{owner, parts, publishers, subscribers, transaction};
+use super::{owner, parts, permissions, publishers, subscribers, transaction};
 use crate::core::ServerCore;
 use crate::scripting::cache::Retention;
 use crate::sessions::Hold;
@@ -181,10 +181,11 @@ pub(super) fn job_for(candidate: &Candidate<'_>, request: Vec<u8>, goal: Goal) -
     }
 }
 
-/// The start of a request, which lets the owner track its keys if the client caches the reply.
+/// The start of a request, which limits its searches, and lets the owner track its keys if the client caches the reply.
 #[inline]
 pub(super) fn preface(candidate: &Candidate<'_>) -> Vec<u8> {
     let mut request = Vec::new();
+    permissions::write_scope(candidate, &mut request);
     if candidate
         .connection
         .tracked

@@ -11,6 +11,7 @@ pub(crate) mod gates;
 pub(crate) mod own_jobs;
 pub(crate) mod owner;
 mod parts;
+pub(crate) mod permissions;
 pub(crate) mod publishers;
 mod subscribers;
 pub(crate) mod transaction;

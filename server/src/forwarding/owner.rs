@@ -3,7 +3,7 @@
 
 use super::class::Class;
 use super::core_state::address_of_primary;
-use super::{subscribers, transaction};
+use super::{permissions, subscribers, transaction};
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::cluster::scan::scan_by_slots;
 use crate::core::ServerCore;
@@ -18,6 +18,7 @@ use crate::sessions::lifecycle::TOO_MANY_CLIENTS;
 use crate::sessions::socket::Admission;
 use crate::sessions::transaction::watch::end_watch;
 use crate::sessions::users::{admit_command, note_wrong_password};
+use acl::key_scope::KeyScope;
 use bus::exchange::Asker;
 use bus::settings::tls_between_servers;
 use cluster::commands::scan::slot_of_cursor;
@@ -284,7 +285,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let no_script = || (!has_scripts && candidate.any(lacks_script)).then_some(Refusal::NoScript);
     match obstacle(candidate).or_else(no_script) {
         Some(refusal) => Err(refuse(candidate, &refusal)),
-        None => Ok(()),
+        None => permissions::check_scope(candidate),
     }
 }
 
@@ -299,6 +300,11 @@ fn control(candidate: &mut Candidate<'_>) -> Stop {
         b"MULTI" => client.begin_queue(),
         b"ASKING" => client.cluster.ask(),
         b"UNWATCH" => end_watch(&mut core.context, client),
+        b"CANCEL" if args.len() > 2 && args.is(2, "beyond") => {
+            client
+                .forwarding
+                .replace_scope(Some(KeyScope::read(&args.skip(3))));
+        }
         // It has had its effect by waiting behind a blocked command.
         b"CANCEL" => {}
         b"CACHING" => _ = client.tracked.as_mut().map(|it| it.set_caching(true)),
@@ -383,6 +389,7 @@ pub(super) fn fence(
     refusal: &Refusal,
 ) -> Vec<u8> {
     link.cluster = Default::default();
+    link.forwarding.replace_scope(None);
     link.end_queue();
     end_watch(context, link);
     let state = link.forwarding.link();

@@ -44,6 +44,7 @@ pub(super) fn split(candidate: &mut Candidate<'_>) -> Stop {
         return Stop::Redirect(NOT_SPLIT);
     }
     candidate.for_each(|command, args| keep_script(candidate.core, command, args));
+    let preface = preface(candidate);
     let (writes, queue) = (candidate.has_any(WRITES), candidate.connection.end_queue());
     let commands = match &queue {
         Some(queue) => queue
@@ -59,7 +60,7 @@ pub(super) fn split(candidate: &mut Candidate<'_>) -> Stop {
         commands: &commands,
         is_transaction: queue.is_some(),
         writes,
-        preface: &preface(candidate),
+        preface: &preface,
     };
     submit(candidate, |sender| Event::Split(sender, split))
 }

@@ -35,6 +35,15 @@ class Anywhere:
             node.ask("FLUSHALL")
         self.client = self.connect(self.front)
 
+    def log_in(self, at_front: str, at_owner: str) -> Client:
+        """A client of `front` whose user has these rules on the two servers."""
+        for node, rules in (self.front, at_front), (self.owner, at_owner):
+            node.ask("ACL", "SETUSER", "limited", "reset", "on", ">word", "+@all", *rules.split())
+            self.addCleanup(node.ask, "ACL", "DELUSER", "limited")
+        client = self.connect(self.front)
+        self.assertEqual(client("AUTH limited word"), "OK")
+        return client
+
     def configure(self, node, name: str, value: str) -> None:
         self.addCleanup(node.set, *node.ask("CONFIG", "GET", name))
         node.set(name, value)
@@ -309,6 +318,21 @@ class InGroup(Anywhere, PlainTest):
         cls.owner = cls.servers.replicate()
         cls.front, cls.replica = cls.servers.replicate(cls.owner), cls.servers.replicate(cls.owner)
         cls.servers.replicate(cls.front)
+
+    def searches(self, at_front: str, at_owner: str, *lines: str) -> list[str]:
+        """The replies for a user with these rules, while there are documents and series with two prefixes."""
+        self.client("FLUSHALL")
+        for name in "ab":
+            self.client(f"FT.CREATE {name} PREFIX 1 {name}: SCHEMA t TEXT", f"HSET {name}:1 t x", f"TS.ADD {name}:s 1 1 LABELS l {name}")
+        client = self.log_in(at_front, at_owner)
+        return [str(client(*line.split(";"))) for line in lines]
+
+    def test_searches_obey_the_key_rules_of_the_forwarding_server(self) -> None:
+        for reply in self.searches("~a:*", "~*", "FT.SEARCH b *", "TS.MGET FILTER l=b", "FT._LIST", "FT.DROPINDEX b DD"):
+            self.assertIn("NOPERM", reply)
+        self.assertEqual(self.client("EXISTS b:1"), 1)
+        for rules in ("~a:*", "~a:*"), ("~a*", "~a:*"), ("%R~*", "~*"):
+            self.assertIn("a:1", self.searches(*rules, "FT.SEARCH a *")[0])
 
     def test_databases_stay_apart(self) -> None:
         replies = self.client.all("SET k 0", "SELECT 1", "GET k", "SET k 1", "SWAPDB 0 1", "GET k")
