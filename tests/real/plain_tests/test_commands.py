@@ -334,6 +334,15 @@ class InGroup(Anywhere, PlainTest):
         for rules in ("~a:*", "~a:*"), ("~a*", "~a:*"), ("%R~*", "~*"):
             self.assertIn("a:1", self.searches(*rules, "FT.SEARCH a *")[0])
 
+    def test_no_rules_of_the_owner_reveal_or_delete_a_denied_key(self) -> None:
+        rules = ["", "~a:*", "~b:", "~[a]*", "%W~*", "~a:* (~* +get)", "~a:* (~* +@all db=1)"]
+        lines = ["FT.SEARCH b *", "FT.AGGREGATE b * LOAD 1 @__key", "TS.MRANGE - + FILTER l=b", "TS.QUERYINDEX l=b", "FT.DROPINDEX b DD"]
+        calls = [form.format(line) for line in lines for form in ("{}", "MULTI;PING;{};EXEC")]
+        for at_front, at_owner in itertools.product(rules, ["~*", "~b:*", "%R~*", "~a:* (~b* +@all)"]):
+            with self.subTest(at_front=at_front, at_owner=at_owner):
+                self.assertNotRegex(" ".join(self.searches(at_front, at_owner, *calls)), "b:[1s]")
+                self.assertEqual(self.client("EXISTS b:1"), 1)
+
     def test_databases_stay_apart(self) -> None:
         replies = self.client.all("SET k 0", "SELECT 1", "GET k", "SET k 1", "SWAPDB 0 1", "GET k")
         self.assertEqual((replies, self.connect(self.front)("GET k")), (["OK", "OK", None, "OK", "OK", "0"], "1"))
