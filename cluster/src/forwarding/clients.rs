@@ -11,7 +11,7 @@ use super::caching::{Cache, Tracking};
 use super::jobs::Jobs;
 use super::parts::Parts;
 use super::watch::Watch;
-use super::{Action, Forwarder, Goal, Writes};
+use super::{Action, Forwarder, Goal, JobKind, Writes};
 
 /// ID of a client, which is never reused. Its lower 31 bits are a small index that no other client
 /// of the core has at the same time.
@@ -201,6 +201,25 @@ impl Forwarder {
     pub fn load(&self, client: ClientId) -> Load {
         let client = self.clients.get(client);
         client.map(Client::load).unwrap_or_default()
+    }
+
+    /// The encoded requests of a client's jobs that wait for a key or for an owner.
+    pub fn waiting_requests(&self, client: ClientId) -> Vec<&[u8]> {
+        let Some(client) = self.clients.get(client) else {
+            return Vec::new();
+        };
+        let is_retrying = !client.obstacle.is_empty();
+        let later = client
+            .parts
+            .iter()
+            .flat_map(|parts| parts.later_jobs.iter());
+        client
+            .jobs
+            .iter()
+            .chain(later)
+            .filter(|job| is_retrying || job.link.is_none() || job.kind == JobKind::Blocking)
+            .map(|job| job.request.as_slice())
+            .collect()
     }
 
     /// The record of a client's writes.

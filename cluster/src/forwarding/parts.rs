@@ -24,7 +24,7 @@ pub(super) struct Parts {
     replies: Vec<Vec<u8>>,
     scope: Scope,
     /// The client's later jobs, which wait until all parts are answered.
-    later_jobs: Jobs,
+    pub(super) later_jobs: Jobs,
 }
 
 /// The kind of a command's parts.

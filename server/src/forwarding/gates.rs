@@ -9,6 +9,7 @@ use crate::scripting::cache::Retention;
 use crate::sessions::Hold;
 use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
+use acl::check::{Occasion, admit};
 use cluster::forwarding::owner::is_transient;
 use cluster::forwarding::wire::{
     add_last_ids, long_cursor, write_args, write_control, write_words,
@@ -379,6 +380,15 @@ pub(crate) fn revise_wait(
     } else if let (Some(command), Some(blocked)) = (client.last_command, &mut client.blocked) {
         if Class::of(command) == Class::Wait {
             reply = Some(parts::unconfirmed(command).to_vec());
+        } else if let Err(refusal) = admit(
+            client.login.user(),
+            client.db,
+            command,
+            &client.pending.args(),
+            Occasion::Called,
+        ) {
+            // The permission was withdrawn during the wait, which the next owner can't know.
+            reply = Some(format!("-{}\r\n", refusal.error.line()).into_bytes());
         } else {
             let (args, mut goal, mut request) = (client.pending.args(), Goal::Primary, Vec::new());
             if core.cluster.is_some() {

@@ -5,6 +5,7 @@ use super::database_number::database_number;
 use crate::commands::client::describe::describe;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::forwarding::permissions::has_revoked_job;
 use crate::pubsub::Kind;
 use acl::channel_pattern::Named;
 use acl::check::{Occasion, Refusal, admit};
@@ -74,8 +75,8 @@ enum UserChange {
 
 impl ServerCore {
     /// Switches this core to a new version of the ACL users. Closes clients if their user was deleted or lost access to one of
-    /// their channels. The client with the ID `asker` still gets its reply. Returns true if it is a client of this core that
-    /// has to be closed afterwards.
+    /// their channels or forwarded commands. The client with the ID `asker` still gets its reply. Returns true if it is a client
+    /// of this core that has to be closed afterwards.
     pub(crate) fn adopt_users(&mut self, version: &Version, asker: u64) -> bool {
         if version.revision <= self.context.users.revision {
             return false;
@@ -97,13 +98,19 @@ impl ServerCore {
         let mut out: Vec<(ConnId, u64)> = Vec::new();
         let mut has_changed = false;
         for connection in self.context.connections.iter_mut() {
+            let before = connection.login.user().clone();
             match user_change(connection, &version.users) {
                 UserChange::Unchanged => {}
-                UserChange::Disconnect => {
-                    tracing::info!(client = connection.id, peer = %connection.socket.peer, "Client {} is closed, as its user is deleted or has lost a channel", connection.identity().logged());
+                UserChange::Changed
+                    if !has_revoked_job(self.forwarding.as_deref(), connection, &before) =>
+                {
+                    has_changed = true
+                }
+                // Only the end of its link keeps the owner from serving a forwarded command.
+                UserChange::Changed | UserChange::Disconnect => {
+                    tracing::info!(client = connection.id, peer = %connection.socket.peer, "Client {} is closed, as its user is deleted or has lost a channel or a forwarded command", connection.identity().logged());
                     out.push((connection.conn, connection.id));
                 }
-                UserChange::Changed => has_changed = true,
             }
         }
         for (conn, _) in out.iter().filter(|(_, id)| *id != asker) {

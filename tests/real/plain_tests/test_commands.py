@@ -44,6 +44,19 @@ class Anywhere:
         self.assertEqual(client("AUTH limited word"), "OK")
         return client
 
+    def test_a_forwarded_wait_ends_with_its_permission(self) -> None:
+        waits = [f"BLPOP {A}q 0", f"BLMOVE {A}q {A}r LEFT LEFT 0", f"BZPOPMIN {A}q 0", f"XREAD BLOCK 0 STREAMS {A}q $"]
+        for line, change in zip(waits, itertools.cycle(["resetkeys", "-@blocking"])):
+            client = self.log_in("~*", "~*")
+            client.send(line)
+            await_figure(self.owner, "blocked_clients", 1)
+            self.front.ask("ACL", "SETUSER", "limited", "-@admin")
+            self.assertIn("user=limited", self.front.ask("CLIENT", "LIST"))
+            self.front.ask("ACL", "SETUSER", "limited", change)
+            with contextlib.suppress(ConnectionResetError):
+                self.assertEqual(client.replies.read(), b"")
+            await_figure(self.owner, "blocked_clients", 0)
+
     def configure(self, node, name: str, value: str) -> None:
         self.addCleanup(node.set, *node.ask("CONFIG", "GET", name))
         node.set(name, value)
