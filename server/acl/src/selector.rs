@@ -252,6 +252,14 @@ impl Selector {
         }
     }
 
+    /// The numbers in the rule `db=`.
+    pub(super) fn named_databases(&self) -> Vec<i64> {
+        match &self.databases {
+            Databases::All => Vec::new(),
+            Databases::Of(numbers) => numbers.iter().copied().collect(),
+        }
+    }
+
     /// Rule for the allowed databases; None if all are allowed.
     pub fn database_rule(&self) -> Option<String> {
         self.databases.rule()

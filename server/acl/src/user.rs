@@ -1,5 +1,7 @@
 //! A user: authentication and permissions.
 
+use engine::ordered::OrderedSet;
+use engine::shard::DbIndex;
 use engine::shard::context::UserTicket;
 
 use super::channel_pattern::{Channels, Named};
@@ -171,6 +173,18 @@ impl User {
     /// True if everything is allowed, so that no checks are needed.
     pub fn is_unrestricted(&self) -> bool {
         self.selectors().any(Selector::is_everything)
+    }
+
+    /// The databases below `count` that the rules name, and one that stands for all others.
+    pub fn distinct_databases(&self, count: u32) -> Vec<DbIndex> {
+        let named: OrderedSet<u32> = self
+            .selectors()
+            .flat_map(Selector::named_databases)
+            .filter_map(|db| u32::try_from(db).ok())
+            .filter(|db| *db < count)
+            .collect();
+        let other = (0..count).find(|db| !named.contains(db));
+        named.into_iter().chain(other).map(DbIndex).collect()
     }
 
     /// True if a selector allows subscribing to this channel or pattern.

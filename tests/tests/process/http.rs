@@ -514,6 +514,23 @@ fn an_analysis_finds_what_fills_the_memory_while_partitions_move() {
 
 #[test]
 #[ignore = "starts processes"]
+fn an_analysis_covers_the_databases_that_its_viewer_may_scan() {
+    let mut server = Monitored::start("");
+    for line in [
+        "SET secret 1",
+        "SELECT 1",
+        "SET own 1",
+        "ACL SETUSER viewer on >pw ~* db=1 +@all (~* +memory|usage)",
+    ] {
+        server.run(line);
+    }
+    let memory = &server.analysis(&login("viewer:pw"))["memory"];
+    assert_eq!(memory["largest"][0]["key"], "own");
+    assert!(!memory.to_string().contains("secret"), "{memory}");
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn the_page_needs_a_user_who_may_see_its_data() {
     let mut server = Monitored::start("");
     server.run("ACL SETUSER viewer on >p:w +info +slowlog|get");

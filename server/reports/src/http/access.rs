@@ -71,7 +71,7 @@ impl Access<'_> {
         let Some((name, password)) = self.request.login() else {
             return match !is_guarded
                 && default.is_open()
-                && first_denied(default, commands).is_none()
+                && first_denied(default, DbIndex(0), commands).is_none()
             {
                 true => Ok(default.clone()),
                 false => ask_for_login("Log in as an ACL user, or as default with requirepass"),
@@ -92,7 +92,7 @@ impl Access<'_> {
         if is_guarded && user.needs_no_password() {
             return ask_for_login("This server requires a user who has a password");
         }
-        first_denied(user, commands).map_or(Ok(user.clone()), |command| {
+        first_denied(user, DbIndex(0), commands).map_or(Ok(user.clone()), |command| {
             let why = format!("This user may not run {command}");
             Err(Response::text(Status::Forbidden, &why))
         })
@@ -125,13 +125,13 @@ pub(super) fn has_open_port(settings: &Settings) -> bool {
 }
 
 /// The first command that the user may not run. Commands that the server lacks, as a Sentinel lacks SLOWLOG, are skipped.
-pub(super) fn first_denied<'c>(user: &User, commands: &[&'c str]) -> Option<&'c str> {
+pub(super) fn first_denied<'c>(user: &User, db: DbIndex, commands: &[&'c str]) -> Option<&'c str> {
     commands.iter().copied().find(|line| {
         let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
         // The search is by the original name, which `rename-command` does not change.
         let name = line.replace(' ', "|");
         let command = table().by_original_name(name.as_bytes());
-        command.is_some_and(|command| may_run(user, DbIndex(0), command, &words.as_args()).is_err())
+        command.is_some_and(|command| may_run(user, db, command, &words.as_args()).is_err())
     })
 }
 

@@ -71,3 +71,14 @@ fn commands_keys_and_channels_are_checked() {
         assert_eq!(check(rules, line), expected, "{rules}: {line}");
     }
 }
+
+#[test]
+fn one_database_stands_for_all_that_no_rule_names() {
+    crate::commands::register(&data_commands::rows());
+    let mut user = acl::user::User::new(b"u", 1, NewChannels::None);
+    assert_eq!(user.distinct_databases(100_000), [DbIndex(0)]);
+    user.apply(b"(db=0,7)", NewChannels::None)
+        .expect("the rule is valid");
+    assert_eq!(user.distinct_databases(100_000), [0, 7, 1].map(DbIndex));
+    assert_eq!(user.distinct_databases(1), [DbIndex(0)]);
+}

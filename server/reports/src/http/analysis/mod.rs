@@ -38,12 +38,18 @@ const WINDOW: Duration = Duration::from_secs(1);
 pub(super) struct Viewer(pub(super) Arc<User>);
 
 impl Viewer {
-    /// `rename-command` can remove a command for all users.
-    fn may_run(&self, line: &str) -> bool {
+    /// True if a command is allowed in one of the `databases`. `rename-command` can remove it for all users.
+    fn may_run(&self, line: &str, databases: &[DbIndex]) -> bool {
         let name = line.split(' ').next().unwrap_or_default();
         let mut offered = table().top_level();
         offered.any(|id| table().by_original_name(name.as_bytes()) == Some(id))
-            && first_denied(&self.0, &[line]).is_none()
+            && databases
+                .iter()
+                .any(|db| first_denied(&self.0, *db, &[line]).is_none())
+    }
+
+    fn may_scan(&self, db: DbIndex) -> bool {
+        self.0.is_unrestricted() || first_denied(&self.0, db, &["SCAN"]).is_none()
     }
 
     fn may_see(&self, db: DbIndex, key: &[u8]) -> bool {
@@ -70,7 +76,8 @@ pub(super) struct Analysis {
     /// The connection that waits for it.
     pub(super) requester: ConnId,
     viewer: Viewer,
-    databases: u32,
+    /// The databases in which the viewer's permissions may differ.
+    databases: Vec<DbIndex>,
     began: Instant,
     /// None during the walk.
     memory: Option<Value>,
@@ -85,7 +92,11 @@ impl Analysis {
         bytes: u64,
         exchange: &Exchange,
     ) -> Self {
-        let walks = viewer.may_run("SCAN") && viewer.may_run("MEMORY USAGE");
+        let databases = viewer
+            .0
+            .distinct_databases(exchange.settings().general.databases);
+        let walks =
+            viewer.may_run("SCAN", &databases) && viewer.may_run("MEMORY USAGE", &databases);
         if walks {
             exchange.walk.begin(Walk::new(viewer.clone(), bytes));
         }
@@ -93,7 +104,7 @@ impl Analysis {
         Analysis {
             requester,
             viewer,
-            databases: exchange.settings().general.databases,
+            databases,
             began: Instant::now(),
             memory: (!walks).then_some(Value::Null),
             traffic: Traffic::Beginning,
@@ -115,7 +126,7 @@ impl Analysis {
     pub(super) fn take_traffic(&mut self, cores: Vec<CoreTraffic>, instance: &Instance) {
         let mut all = CoreTraffic::default();
         cores.into_iter().for_each(|core| all.add(core));
-        let clients = if self.viewer.may_run("CLIENT LIST") {
+        let clients = if self.viewer.may_run("CLIENT LIST", &self.databases) {
             Clients::Shown
         } else {
             Clients::Hidden
@@ -124,10 +135,12 @@ impl Analysis {
             Traffic::Ending(since, before) => {
                 // The counts don't know the database of a key.
                 let may_see = |key: &[u8]| {
-                    (0..self.databases).all(|db| self.viewer.may_see(DbIndex(db), key))
+                    self.databases
+                        .iter()
+                        .all(|db| self.viewer.may_see(*db, key))
                 };
                 Traffic::Counted(json!({
-                    "keys": self.viewer.may_run("HOTKEYS GET").then(|| traffic::hottest_keys(&all.keys, may_see, clients)),
+                    "keys": self.viewer.may_run("HOTKEYS GET", &self.databases).then(|| traffic::hottest_keys(&all.keys, may_see, clients)),
                     "clients": (clients == Clients::Shown).then(|| traffic::busiest_clients(before, &all, since.elapsed(), instance)),
                 }))
             }

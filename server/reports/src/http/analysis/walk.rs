@@ -214,7 +214,10 @@ impl Walk {
         };
         self.unsampled -= weight;
         let (key, kind) = (entry.key(), entry.value_type().name());
-        if shard.hidden.hides(key) || !self.viewer.may_see(self.db, key) {
+        if shard.hidden.hides(key)
+            || !self.viewer.may_see(self.db, key)
+            || !self.viewer.may_scan(self.db)
+        {
             return;
         }
         if weight > 0 {
