@@ -158,7 +158,12 @@ fn choose(list: &str) -> Vec<(&'static str, SupportedCipherSuite)> {
     // A command such as `@SECLEVEL=2` needs no separator before it.
     for rule in list.replace('@', ":@").split([':', ',', ';', ' ']) {
         let words = rule.trim_start_matches(['!', '-', '+']);
-        let applies = |(name, _): &(&str, _)| words.split('+').all(|word| is_named(name, word));
+        let applies = |(name, suite): &(&str, SupportedCipherSuite)| {
+            let standard_name = suite.suite().as_str();
+            words
+                .split('+')
+                .all(|word| is_named(name, word) || standard_name == Some(word))
+        };
         match rule.chars().next() {
             Some('!') => [&mut allowed, &mut chosen]
                 .into_iter()
@@ -215,6 +220,11 @@ mod tests {
             [1, 3, 5]
         );
         assert_eq!(indexes("aRSA@SECLEVEL=2"), [1, 3, 5]);
+        assert_eq!(indexes("TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384"), [1]);
+        assert_eq!(
+            indexes("ECDSA:!TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"),
+            [0, 2]
+        );
         assert_eq!(indexes("AES128-SHA256"), [0; 0]);
     }
 
