@@ -3,6 +3,7 @@
 use crate::core::ServerCore;
 use crate::core::own_units::own_command;
 use crate::forwarding::own_jobs::ask_primaries;
+use crate::monitoring::note_time;
 use crate::replication::refusals::{NO_WRITES, is_read_only};
 use crate::sessions::Hold;
 use cluster::definitions::wire::{answer_of, words_of};
@@ -10,6 +11,7 @@ use cluster::definitions::{Answer, Change, Extent, Progress, Request};
 use cluster::forwarding::Reach;
 use engine::command::args::OwnedArgs;
 use engine::command::route::Merge;
+use engine::command::table::CommandId;
 use engine::order::block::Client;
 use engine::ordered::OrderedMap;
 use engine::shard::DbIndex;
@@ -22,6 +24,9 @@ const PAUSE_CHECK: i64 = 10;
 
 /// A client's command.
 pub(super) struct Command {
+    pub(super) id: CommandId,
+    /// Its start, on the meter's clock.
+    pub(super) began: u64,
     pub(super) client: Client,
     /// The client's connection and user, for the check of its permissions.
     pub(super) caller: Caller,
@@ -173,8 +178,27 @@ fn take(core: &mut ServerCore, id: u64, answer: Answer) {
             None => "+OK\r\n".to_owned(),
         },
     };
-    let client = running.command.client;
+    let command = running.command;
+    let client = command.client;
+    let conn = ConnId::from_bits(client.connection);
+    let context = &mut core.context;
+    let took = context
+        .engine
+        .shard()
+        .meter
+        .record_since(command.id, command.began);
+    if let Some(mut connection) = context.connections.take(conn) {
+        let args = command.words.as_args();
+        note_time(
+            context,
+            &mut connection,
+            command.id,
+            took,
+            reply.len(),
+            &args,
+        );
+        context.connections.put(connection);
+    }
     core.answer(client, reply.into_bytes());
-    core.context
-        .release(ConnId::from_bits(client.connection), Hold::Answer);
+    core.context.release(conn, Hold::Answer);
 }

@@ -98,6 +98,8 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let login = &connection.login;
     caller.user = login.user().ticket().filter(|_| login.is_checked());
     let command = Command {
+        id: candidate.command,
+        began: context.engine.shard_ref().meter.now(),
         client: connection.next_client(),
         caller,
         db: connection.db,
