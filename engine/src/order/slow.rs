@@ -196,7 +196,11 @@ impl Core {
         for unit in &transaction.units {
             ended = unit.ended.max(ended);
             if let Some(command) = unit.command {
-                let replied = unit.reply.len() + unit.parts.iter().map(Vec::len).sum::<usize>();
+                let replied = match unit.reply.len() {
+                    // The parts are not joined yet.
+                    0 => unit.parts.iter().map(Vec::len).sum(),
+                    joined => joined,
+                };
                 // The time of a script includes that of its commands.
                 if !transaction.caller.is_script() {
                     self.charge(transaction.client, || unit.took);

@@ -241,3 +241,13 @@ fn the_time_of_the_last_save_changes_only_with_a_save() {
         assert_eq!(server.ask(&["LASTSAVE"]), first);
     }
 }
+
+#[test]
+fn a_scan_is_logged_with_the_size_of_its_reply() {
+    let mut server = Server::start();
+    fill(&mut server);
+    server.ask(&["CONFIG SET commandlog-reply-larger-than 100"]);
+    let bytes = server.ask(&["SCAN 0 COUNT 1000"]).len();
+    let log = server.ask(&["COMMANDLOG GET 1 large-reply"]);
+    assert!(log.contains(&format!(":{bytes}\r\n")), "{bytes}: {log}");
+}
