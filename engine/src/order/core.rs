@@ -75,8 +75,8 @@ pub enum Replies<'b> {
     One(Client, Cow<'b, [u8]>),
     /// Replies to a run.
     Run(RunReplies<'b>),
-    /// An error within the reply to an EXEC, for the statistics.
-    Failure(CommandId, &'b [u8]),
+    /// The reply of one command of an EXEC, for the statistics.
+    InExec(CommandId, &'b [u8]),
 }
 
 /// A command in the queue of MULTI.

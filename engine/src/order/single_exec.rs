@@ -12,7 +12,6 @@ use crate::command::args::Args;
 use crate::command::execute::execute_in;
 use crate::command::table::{CommandId, table};
 use crate::effect::log_form::EntryPosition;
-use crate::resp::elements::is_error;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 
@@ -89,10 +88,8 @@ impl Core {
             debug_assert_ne!(block.done(index).answer, super::block::Answer::Deferred);
             self.note_op(client, block, index);
             let (kind, reply) = (block.ops[index].kind, block.take_reply(index));
-            if let OpKind::Run(command) = kind
-                && is_error(&reply)
-            {
-                take(Replies::Failure(command, &reply));
+            if let OpKind::Run(command) = kind {
+                take(Replies::InExec(command, &reply));
             }
             self.scattered.reply.extend_from_slice(&reply);
         }
@@ -105,13 +102,13 @@ impl Core {
         holder == self.me() && !request.must_travel && self.participant.is_unhindered()
     }
 
-    /// Runs the commands of an EXEC, and appends their replies to `out`. Errors also go to `note_error`.
+    /// Runs the commands of an EXEC, and appends their replies to `out`. Each also goes to `note_reply`.
     pub fn run_exec<'a>(
         &mut self,
         request: &Request,
         commands: impl Iterator<Item = (Prepared, Args<'a>)>,
         out: &mut Vec<u8>,
-        mut note_error: impl FnMut(CommandId, &[u8]),
+        mut note_reply: impl FnMut(CommandId, &[u8]),
     ) {
         // The commands don't count for the time of EXEC itself.
         let paused = self.shard_ref().meter.pause();
@@ -138,9 +135,7 @@ impl Core {
                 replied: out.len() - start,
             };
             self.note_time(request.client, command, measured, &args);
-            if is_error(&out[start..]) {
-                note_error(command, &out[start..]);
-            }
+            note_reply(command, &out[start..]);
         }
         self.serve_touched(request.now);
         self.shard().meter.resume(paused);

@@ -56,7 +56,7 @@ impl ServerCore {
         });
         engine.take_answers(block, &mut |replies| {
             let client = match &replies {
-                Replies::Failure(command, reply) => return statistics.check_reply(*command, reply),
+                Replies::InExec(command, reply) => return statistics.ran(*command, reply),
                 Replies::Run(run) if is_stream(run.first) => return applied += run.count(),
                 Replies::Run(run) if is_replay(run.first) => return replayed += run.count(),
                 Replies::Run(run) => run.first,
@@ -77,7 +77,7 @@ impl ServerCore {
                     }
                     connection.take_reply(client.place, reply)
                 }
-                Replies::Failure(..) => None,
+                Replies::InExec(..) => None,
             };
             mark_dirty(dirty, connection);
             if let Some(hold) = goes_on {

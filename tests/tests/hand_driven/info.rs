@@ -251,3 +251,24 @@ fn a_scan_is_logged_with_the_size_of_its_reply() {
     let log = server.ask(&["COMMANDLOG GET 1 large-reply"]);
     assert!(log.contains(&format!(":{bytes}\r\n")), "{bytes}: {log}");
 }
+
+#[test]
+fn commands_of_an_aborted_transaction_are_no_calls() {
+    let mut server = Server::start();
+    for other in [
+        "GET a",
+        "DBSIZE",
+        "SELECT 0",
+        "CONFIG GET hz",
+        "EVAL return 0",
+    ] {
+        server.ask(&["CONFIG RESETSTAT"]);
+        for between in ["SET a 1", "GET a", "UNWATCH"] {
+            server.ask(&["WATCH a", between, "MULTI", "INCR a", other, "EXEC"]);
+        }
+        let line = server
+            .info("commandstats", "cmdstat_incr")
+            .unwrap_or_default();
+        assert!(line.starts_with("calls=2,"), "{other}: {line}");
+    }
+}

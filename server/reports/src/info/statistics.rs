@@ -71,6 +71,13 @@ impl Statistics {
         self.by_command[id.index()].calls += 1;
     }
 
+    /// Counts a command that has run, and its error if `reply` is one.
+    #[inline]
+    pub fn ran(&mut self, id: CommandId, reply: &[u8]) {
+        self.called(id);
+        self.check_reply(id, reply);
+    }
+
     /// Number of commands and blocks so far. It grows whenever this core does work for clients of any core.
     #[inline]
     pub fn served(&self) -> u64 {

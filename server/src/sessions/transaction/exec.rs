@@ -58,8 +58,7 @@ impl ServerCore {
             if is_whole && let Some(holder) = engine.only_holder(commands.clone()) {
                 if watching.is_none() && engine.may_run_exec(holder, &request) {
                     reply.array(queue.commands.len());
-                    let count =
-                        |command, error: &[u8]| context.statistics.check_reply(command, error);
+                    let count = |command, piece: &[u8]| context.statistics.ran(command, piece);
                     engine.run_exec(&request, commands, reply.buffer(), count);
                     note_slow_on_shards(context, Some(connection));
                     self.sessions.queue_spares.keep(queue.commands);
@@ -97,8 +96,8 @@ impl ServerCore {
     }
 }
 
-/// Checks the permissions for the shards' commands again, which may have changed since these were queued, and counts the calls.
-/// Commands of this core are checked and counted when they run.
+/// Checks the permissions for the shards' commands again, which may have changed since these were queued.
+/// Commands of this core are checked when they run.
 pub(super) fn admit_for_shards(
     context: &mut CoreContext,
     connection: &mut Connection,
@@ -122,9 +121,6 @@ pub(super) fn admit_for_shards(
             .err();
             db = database_after(queued, db, context.settings.general.databases);
         }
-    }
-    for queued in commands.iter().filter(|queued| !is_answered_here(queued)) {
-        context.statistics.called(queued.command);
     }
 }
 

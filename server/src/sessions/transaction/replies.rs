@@ -36,7 +36,7 @@ impl ServerCore {
         let conn = ConnId::from_bits(client.connection);
         for piece in &pieces {
             if let ExecReply::Reply(command, reply) = piece {
-                self.context.statistics.check_reply(*command, reply);
+                self.context.statistics.ran(*command, reply);
             }
         }
         if self
