@@ -25,7 +25,7 @@ use engine::order::Exclusive;
 use engine::order::core::Watching;
 use engine::session::client::options::ReplyMode;
 use engine::shard::DbIndex;
-pub(crate) use queue::{Queue, QueueSpares, leaves_queue};
+pub(crate) use queue::{Queue, QueueSpares, QueuedCommand, leaves_queue};
 
 /// State of a client's transactions. Most clients use none, so it is allocated at the first MULTI or WATCH.
 #[derive(Default)]

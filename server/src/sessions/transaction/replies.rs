@@ -5,6 +5,7 @@ use crate::commands::call::Answered;
 use crate::core::context::CoreContext;
 use crate::core::{ServerCore, modules};
 use crate::log::replay::is_replay;
+use crate::monitoring::audit::{Attempt, is_login};
 use crate::monitoring::note_time;
 use crate::replication::replica::apply::is_stream;
 use crate::sessions::dispatch::end_caching;
@@ -162,6 +163,15 @@ impl ServerCore {
                 refuse_piece(&mut self.context, connection, piece, &refusal);
             } else if self.run_piece(connection, piece, command, args) == Answered::Later {
                 return;
+            }
+            let db = connection.db;
+            if self.monitoring.audits
+                && is_login(command)
+                && let Some(assembly) = connection.transaction.assembly()
+            {
+                let databases = self.context.settings.general.databases;
+                let rest = Attempt::of_queue(&assembly.queue[piece + 1..], db, databases);
+                rest.log(connection, &Ok(()));
             }
         }
     }
