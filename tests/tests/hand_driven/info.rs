@@ -272,3 +272,12 @@ fn commands_of_an_aborted_transaction_are_no_calls() {
         assert!(line.starts_with("calls=2,"), "{other}: {line}");
     }
 }
+
+#[test]
+fn the_slow_log_hides_the_names_of_users() {
+    let mut server = Server::start();
+    server.ask(&["CONFIG SET slowlog-log-slower-than 0"]);
+    server.ask(&["ACL GETUSER ann", "ACL DELUSER ann bob"]);
+    let log = server.ask(&["SLOWLOG GET"]);
+    assert_eq!(log.matches("(redacted)").count(), 3, "{log}");
+}

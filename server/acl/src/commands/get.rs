@@ -7,12 +7,13 @@ use engine::command::args::Args;
 use engine::command::head::{Head, Route};
 use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
 use engine::session::Done;
 
 /// ACL GETUSER name
 pub const GETUSER: Command = row(
-    Head::server("getuser", Route::Local),
+    Head::server("getuser", Route::Local).secrets(Secrets::From(2)),
     &OnUsers(get),
     Arity::Exactly(3),
     ADMIN,

@@ -44,13 +44,14 @@ pub fn describe(command: CommandId, db: DbIndex, args: &Args<'_>) -> String {
     let end = (first + public_arguments(command))
         .min(MAX_WORDS)
         .min(args.len());
-    // Other reports hide all of ACL SETUSER, but an audit has to name the user.
+    // Other reports hide the names of users, but an audit needs them.
     let names_user = matches!(table().row(command).secrets(), Some(Secrets::From(2)));
+    let has_only_names = table().by_original_name(b"acl|deluser") == Some(command);
     for (index, word) in shown(*args).enumerate().take(end).skip(first) {
         let word = if may_be_misplaced_secret(args, index) {
             REDACTED
-        } else if names_user && index == 2 {
-            args.at(2)
+        } else if has_only_names || names_user && index == 2 {
+            args.at(index)
         } else {
             word
         };

@@ -63,7 +63,7 @@ fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
 pub(super) const DELUSER: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
-        Head::server("deluser", Route::Local),
+        Head::server("deluser", Route::Local).secrets(Secrets::From(2)),
         &Handler(delete),
         Arity::AtLeast(3),
         ADMIN,
