@@ -187,9 +187,13 @@ impl Walk {
     #[inline]
     fn step(&mut self, shard: &Shard) {
         let (database, until) = (shard.database(self.db), self.slots.end);
-        self.cursor = database.scan_segments(self.cursor, until, KEYS_PER_STEP, &mut |entry| {
-            self.count(shard, entry)
-        });
+        self.cursor = if self.viewer.may_scan(self.db) {
+            database.scan_segments(self.cursor, until, KEYS_PER_STEP, &mut |entry| {
+                self.count(shard, entry)
+            })
+        } else {
+            0
+        };
         if self.cursor == 0 || self.cursor >> SLOT_SHIFT == u64::from(until) {
             match shard.next_filled_database(self.db) {
                 Some(db) => self.begin_database(db),
@@ -214,10 +218,7 @@ impl Walk {
         };
         self.unsampled -= weight;
         let (key, kind) = (entry.key(), entry.value_type().name());
-        if shard.hidden.hides(key)
-            || !self.viewer.may_see(self.db, key)
-            || !self.viewer.may_scan(self.db)
-        {
+        if shard.hidden.hides(key) || !self.viewer.may_see(self.db, key) {
             return;
         }
         if weight > 0 {
