@@ -8,7 +8,7 @@ use data::value::json::path::Path;
 
 use super::change::{Successor, drop_digest};
 use super::version::digest;
-use super::{Definition, FieldTable, Version, WordList, WordLists};
+use super::{Definition, FieldTable, Hint, Version, WordList, WordLists};
 use crate::error::{Result, error, shown};
 use crate::expression::{Condition, Expression, Syntax};
 
@@ -47,12 +47,16 @@ impl Index {
                 && new.fields.starts_with(&old.fields)
     }
 
-    pub(super) fn new(serial: Serial, definition: Definition, scans: u32) -> Result<Index> {
+    pub(super) fn new(serial: Serial, mut definition: Definition, scans: u32) -> Result<Index> {
         if definition.fields.len() > MAX_FIELDS {
             return Err(error!("Schema is limited to {MAX_FIELDS} fields"));
         }
         if definition.text_fields().count() > MAX_TEXT_FIELDS {
             return Err(error!("Schema is limited to {MAX_TEXT_FIELDS} TEXT fields"));
+        }
+        // A snapshot adds this hint, so a node that has loaded one would differ from the others.
+        if definition.is_wide() {
+            definition.hints.insert(Hint::MaxTextFields);
         }
         let mut names = HashSet::new();
         for field in &definition.fields {

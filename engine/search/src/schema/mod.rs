@@ -88,6 +88,11 @@ impl Definition {
         self.fields.iter().filter(|field| field.is_text())
     }
 
+    /// True if Redis needs MAXTEXTFIELDS for its fields.
+    pub(crate) fn is_wide(&self) -> bool {
+        self.text_fields().count() > 32
+    }
+
     pub(crate) fn is_stop_word(&self, word: &[u8]) -> bool {
         self.stop_words
             .as_ref()

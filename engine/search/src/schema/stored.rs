@@ -146,7 +146,7 @@ fn flags_of(index: &Definition) -> u64 {
         (index.stop_words.is_some(), HAS_STOP_WORDS),
         (!index.synonyms.is_empty(), HAS_SYNONYMS),
         (index.lifetime_ms.is_some(), IS_TEMPORARY),
-        (index.text_fields().count() > 32, 0x80),
+        (index.is_wide(), 0x80),
         (any(|it| it.has(Flag::Phonetic)), 0x400),
         (any(|it| it.name != it.path), 0x4000),
         (any(|it| matches!(it.kind, Kind::Vector(_))), 0x8000),

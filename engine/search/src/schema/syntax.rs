@@ -250,7 +250,17 @@ impl Definition {
 
     /// The commands that create this index.
     pub fn commands(&self) -> Vec<OwnedArgs> {
-        let mut commands = self.creation();
+        // Without a separator, a tag of a hash would get a comma. `creation` can't add it, as nodes compare those words with
+        // earlier releases.
+        let mut explicit = self.clone();
+        for field in &mut explicit.fields {
+            if !self.is_json
+                && let Kind::Tag { separator, .. } = &mut field.kind
+            {
+                separator.get_or_insert(0);
+            }
+        }
+        let mut commands = explicit.creation();
         commands.extend(self.additions());
         commands
     }

@@ -189,3 +189,21 @@ fn quantile_takes_a_resolution() {
         "4"
     );
 }
+
+#[test]
+fn a_node_with_maxtextfields_answers_a_node_without() {
+    let nodes = ["", "MAXTEXTFIELDS", "NOFIELDS"].map(|hint| {
+        let mut data = Data::default();
+        data.define(Verb::Create, &format!("FT.CREATE i {hint} SCHEMA t TEXT"))
+            .unwrap();
+        data
+    });
+    let plan = |data: &Data| data.plan(Request::Search, "FT.SEARCH i x").unwrap();
+    let start = start(Protocol::Resp2);
+    let mut query = Query::of_cluster(plan(&nodes[0]), nodes[0].index(), start);
+    let Next::Ask { question, .. } = nodes[0].advance(&mut query, 0, 1) else {
+        panic!("it has to ask")
+    };
+    let answers = |data: &Data| Query::part(plan(data), data.index(), &question, start).is_ok();
+    assert_eq!(nodes.each_ref().map(answers), [true, true, false]);
+}
