@@ -49,7 +49,55 @@ fn definitions(catalog: &Catalog) -> Vec<crate::schema::Definition> {
     all
 }
 
+/// Up to 64 fields, with names that begin with `prefix`.
+fn fields(prefix: char) -> impl Strategy<Value = String> {
+    const KINDS: &[&str] = &[
+        "TEXT",
+        "TEXT WEIGHT 0.1 NOSTEM SORTABLE",
+        "TEXT PHONETIC dm:fr WITHSUFFIXTRIE",
+        "TEXT SORTABLE UNF NOINDEX",
+        "TEXT INDEXEMPTY INDEXMISSING",
+        "TAG SEPARATOR \0",
+        "TAG CASESENSITIVE SORTABLE",
+        "GEO",
+        "VECTOR FLAT 6 TYPE INT8 DIM 3 DISTANCE_METRIC L2",
+    ];
+    prop::collection::vec(select(KINDS), 1..=64).prop_map(move |kinds| {
+        let field = |(number, kind)| format!("$.{prefix}{number} {kind}");
+        Vec::from_iter(kinds.into_iter().enumerate().map(field)).join(" ")
+    })
+}
+
+const OPTIONS: &[&str] = &[
+    "ON JSON",
+    "MAXTEXTFIELDS",
+    "NOOFFSETS",
+    "NOHL",
+    "NOFIELDS",
+    "NOFREQS",
+    "STOPWORDS 0",
+    "SCORE 0.3",
+    "LANGUAGE german",
+    "PAYLOAD_FIELD p",
+];
+
 proptest! {
+    #[test]
+    fn any_schema_is_the_same_after_a_snapshot_and_in_a_log(
+        options in prop::collection::vec(select(OPTIONS), 0..4),
+        first in fields('a'),
+        added in fields('b'),
+    ) {
+        let mut source = Catalog::default();
+        for line in [format!("FT.CREATE i {} SCHEMA {first}", options.join(" ")), format!("FT.ALTER i SCHEMA ADD {added}")] {
+            source = apply(&source, &words(&line), Origin::Client).unwrap();
+        }
+        let stored = Catalog::default().adopt(&source.dump().as_args()).unwrap();
+        let logged = apply(&Catalog::default(), &stored.commands[0], Origin::Log).unwrap();
+        prop_assert_eq!(definitions(&stored.catalog), definitions(&source));
+        prop_assert_eq!(definitions(&logged), definitions(&source));
+    }
+
     #[test]
     fn a_node_and_its_replica_get_the_definitions_of_the_source(own in catalogs(), source in catalogs()) {
         let adoption = own.adopt(&source.dump().as_args()).unwrap();
