@@ -619,6 +619,7 @@ impl Core {
             caller: request.caller,
             is_exec: true,
             is_exclusive: false,
+            has_task: false,
             is_undoable: false,
             is_refused: false,
             now: UnixMillis::default(),

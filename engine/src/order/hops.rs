@@ -9,6 +9,7 @@ use super::core::{Core, Watching};
 use super::plan::{Owners, Plan};
 use super::prepared::Entry;
 use super::stamp::ShardId;
+use super::tasks::is_task;
 use super::transaction::{Stage, Transaction, Unit};
 use crate::command::args::Args;
 use crate::command::execute::{first_key_word, key_positions};
@@ -201,6 +202,10 @@ impl Core {
         shards: &[ShardId],
         watching: Option<&Watching>,
     ) {
+        transaction.has_task = transaction
+            .units
+            .iter()
+            .any(|unit| unit.command.is_some_and(is_task));
         let reaches: Vec<Reach> = transaction.units.iter().map(Unit::reach).collect();
         debug_assert!(
             transaction.locked.is_empty(),
@@ -317,6 +322,7 @@ impl Core {
         let (caller, number) = (transaction.caller_of(index), transaction.number(index));
         let id = transaction.id;
         let is_awaited = transaction.is_exclusive
+            || transaction.has_task
             || !transaction.units[index].registrations.is_empty()
             || self.participant.shard.log.is_awaited
             || self.publishes_events();

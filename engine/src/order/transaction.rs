@@ -339,6 +339,9 @@ pub(super) struct Transaction {
     pub is_exec: bool,
     /// True if the locks stay until the caller releases them, see [`super::exclusive`].
     pub is_exclusive: bool,
+    /// True if one of its commands is a task. A task may read an index without a hop to each shard, and would overtake the
+    /// decisions of earlier commands unless they are awaited.
+    pub has_task: bool,
     /// True if only declared keys are locked, so that the writes can be undone, see [`super::exclusive`].
     pub is_undoable: bool,
     /// True if a shard could not run an operation, as it would not be undoable.

@@ -287,3 +287,18 @@ fn scores_and_ties_do_not_depend_on_the_shards() {
         .flat_map(|it| it.iter().zip(&replies[0]))
         .for_each(|(several, one)| assert_eq!(several, one));
 }
+
+#[test]
+fn a_query_sees_the_writes_of_its_transaction_on_other_shards() {
+    for seed in 0..6 {
+        let mut run = Run::new(4, seed);
+        run.ask(&[format!("FT.CREATE i {SCHEMA}"), "HSET d0 n 1".into()]);
+        for key in 1..KEYS {
+            let rename = format!("RENAME d{} d{key}", key - 1);
+            let replies = run.ask(&["MULTI", &rename, "FT.SEARCH i *", "EXEC"].map(String::from));
+            let (_, found) = listed(array_elements(&replies[3])[1]);
+            let keys = Vec::from_iter(found.into_iter().map(|(key, _)| key));
+            assert_eq!(keys, [format!("d{key}")], "seed {seed}");
+        }
+    }
+}
