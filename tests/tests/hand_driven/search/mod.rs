@@ -137,6 +137,26 @@ impl Run {
         lines.split(';').map(String::from).collect()
     }
 
+    /// A query at the end of a transaction has to agree with a query after it.
+    fn check_transaction(&mut self) {
+        let mut lines = vec![String::from("MULTI")];
+        for _ in 0..=self.dice.below(3) {
+            let keys = format!("d{} d{}", self.dice.below(KEYS), self.dice.below(KEYS));
+            lines.push(match self.dice.below(8) {
+                0 => format!("SUNIONSTORE {keys}:missing"),
+                1 | 2 => format!("RENAME {keys}"),
+                _ => format!("COPY {keys} REPLACE"),
+            });
+        }
+        let search = "FT.SEARCH i * LIMIT 0 99";
+        lines.extend([search, "EXEC", search].map(String::from));
+        let replies = self.ask(&lines);
+        let [executed, after] = replies.last_chunk::<2>().unwrap();
+        let inside = array_elements(executed).pop().unwrap();
+        let documents = |reply: &[u8]| BTreeMap::from_iter(listed(reply).1);
+        assert_eq!(documents(inside), documents(after), "{lines:?}");
+    }
+
     /// Sends writes, queries and a scan in one pipeline. Returns the number of matches.
     fn round(&mut self) -> usize {
         let mut lines = Vec::from_iter((0..8).flat_map(|_| self.write()));
@@ -225,6 +245,7 @@ fn queries_agree_with_a_scan() {
         run.ask(&[format!("FT.CREATE i {SCHEMA}")]);
         for round in 0..30 {
             matches += run.round();
+            run.check_transaction();
             // Keys expire only between two rounds, so the queries and the scan see the same ones.
             if round % 3 == 0 {
                 run.server.pass(60_000);
