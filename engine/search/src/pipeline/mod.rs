@@ -256,6 +256,14 @@ impl Pipeline {
         })
     }
 
+    /// For a pipeline that ends with a sort: its last row, if it is full.
+    pub(crate) fn last_kept(&self) -> Option<&Row> {
+        match self.held.last()? {
+            Held::Sorted { rows, room, .. } if rows.len() >= *room => rows.values().next_back(),
+            _ => None,
+        }
+    }
+
     /// Passes a row to the first step. The caller can reuse its memory unless a step has taken it.
     pub(crate) fn push(&mut self, steps: &[Step], row: &mut Row, budget: &mut Budget) -> Result {
         self.pass(steps, 0, row, budget)?;

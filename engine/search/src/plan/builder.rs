@@ -22,6 +22,8 @@ pub(super) struct Builder<'a> {
     index: &'a Arc<Index>,
     pub settings: Settings,
     tanh_factor: f64,
+    /// True with WITHCOUNT.
+    needs_count: bool,
     pub reading: Reading<'a>,
     pub loads: Vec<Load>,
     pub steps: Vec<Step>,
@@ -61,6 +63,7 @@ impl<'a> Builder<'a> {
             named: OrderedMap::new(),
             all_fields: None,
             is_grouped: false,
+            needs_count: false,
             tanh_factor: Ranking::default().tanh_factor,
         }
     }
@@ -114,8 +117,7 @@ impl<'a> Builder<'a> {
                     return Err(error!("Duplicate parameter `{}`", shown(name)));
                 }
             }
-            // Counts are always exact.
-            b"WITHCOUNT" | b"WITHOUTCOUNT" => {}
+            b"WITHCOUNT" | b"WITHOUTCOUNT" => self.needs_count = option == b"WITHCOUNT",
             b"FORMAT" => words
                 .choice(&[("STRING", ())])
                 .map_err(|_| unsupported("A FORMAT other than STRING"))?,
@@ -281,6 +283,8 @@ impl<'a> Builder<'a> {
             }),
             loads,
             is_early: Vec::new(),
+            may_skip_newer: !self.needs_count
+                && matches!(&steps[..], [_, .., Step::Sort(sort)] if sort.keys.is_empty()),
             steps,
             is_cut: false,
         }

@@ -92,6 +92,8 @@ pub(crate) struct Leg {
     pub steps: Vec<Step>,
     /// True if only the rows that these steps keep count as results, as for KNN.
     pub is_cut: bool,
+    /// True if a LIMIT without SORTBY follows other steps. Documents that are newer than its rows then only add to the count.
+    pub may_skip_newer: bool,
 }
 
 pub(crate) enum Output {

@@ -19,7 +19,7 @@ use crate::filter::{END, PatternProgress, Statistics};
 use crate::index::Contents;
 use crate::pipeline::{Pipeline, Role, Row, Sort, Step};
 use crate::plan::Output;
-use crate::{Budget, Registry};
+use crate::{Budget, Patience, Registry};
 
 #[derive(Clone, Copy, PartialEq)]
 enum Stage {
@@ -358,6 +358,9 @@ impl Pass {
             now,
             revision,
             slots,
+            // In a transaction, all clients would wait for the exact count.
+            skips_newer: self.job.leg().may_skip_newer
+                && scene.access.patience == Patience::Transaction,
         };
         let collector = Collector {
             job: &self.job,

@@ -9,7 +9,7 @@ use data::ids::IdSet;
 use data::nearest::SIDE_BY_SIDE;
 use data::time::UnixMillis;
 
-use super::loading::fill_from_index;
+use super::loading::{MAX_BATCH, fill_from_index};
 use super::{Job, Partial};
 use crate::Budget;
 use crate::error::Result;
@@ -72,6 +72,8 @@ pub(super) struct Visibility<'a> {
     /// Documents that have changed after this revision are [missed](super::missed).
     pub revision: u64,
     pub slots: Option<&'a IdSet>,
+    /// See [`Leg::may_skip_newer`].
+    pub skips_newer: bool,
 }
 
 impl Visibility<'_> {
@@ -221,14 +223,34 @@ impl<'a> Scan<'a> {
             if !self.visibility.shows_all(contents) {
                 batch.retain(|found| self.visibility.shows(contents, found.id));
             }
+            if self.visibility.skips_newer {
+                self.skip_newer(&mut batch);
+            }
             if let left @ [first_left, ..] = self.take(&batch, &mut facets, budget)? {
                 *id = first_left.id;
                 matcher.put_back(left);
             }
             budget.spend(matcher.take_work());
-            if *id == END || budget.is_spent() {
+            // Nothing can be skipped before loaded rows have filled the limit.
+            let has_to_load = self.visibility.skips_newer && self.incomplete.len() >= MAX_BATCH;
+            if *id == END || budget.is_spent() || has_to_load {
                 return Ok(*id == END);
             }
+        }
+    }
+
+    /// Removes the matches that can't be within the limit. Few matches are cheap, so they keep their exact count.
+    fn skip_newer(&self, batch: &mut Vec<Match>) {
+        let pipeline = &self.collector.pipeline;
+        let documents = &self.contents.documents;
+        if pipeline.reached(0) >= MAX_BATCH as u64
+            && let Some(last) = pipeline.last_kept()
+        {
+            batch.retain(|found| {
+                let written = documents.facts[found.id].written;
+                written < last.written
+                    || written == last.written && documents.keys.get(found.id) < last.key.as_slice()
+            });
         }
     }
 

@@ -323,3 +323,29 @@ fn a_query_sees_the_writes_of_its_transaction_on_other_shards() {
         }
     }
 }
+
+#[test]
+fn a_limit_in_a_transaction_gives_the_same_rows_without_loading_all() {
+    let mut run = Run::new(2, 0);
+    let fill = "EVAL \"for n = 1, 4000 do redis.call('HSET', 'd' .. n, 't', 'w', 'n', n) end\" 0";
+    run.ask(&[
+        format!("FT.CREATE i {SCHEMA}"),
+        fill.into(),
+        "HSET d2 n 9".into(),
+    ]);
+    for (steps, counts_all) in [
+        ("FILTER exists(@t) LIMIT 1 3", false),
+        ("FILTER @n>0 LIMIT 1100 3", false),
+        ("FILTER @n>0 LIMIT 0 3 WITHCOUNT", true),
+        ("FILTER @n>0 LIMIT 0 0", true),
+        ("FILTER @n>0 SORTBY 2 @n DESC", true),
+    ] {
+        let query = format!("FT.AGGREGATE i * LOAD 1 __key {steps}");
+        let replies = run.ask(&["MULTI", &query, "EXEC", &query].map(String::from));
+        let inside = array_elements(array_elements(&replies[2])[0]);
+        let outside = array_elements(&replies[3]);
+        assert_eq!(inside[1..], outside[1..], "{steps}");
+        assert_eq!(integer(outside[0]), Some(4000), "{steps}");
+        assert_eq!(inside[0] == outside[0], counts_all, "{steps}");
+    }
+}
