@@ -1,7 +1,7 @@
 //! The arguments of FT.AGGREGATE. Steps may use the distances of the query, which depends on options
 //! that come later. So they are first only divided, and get their columns afterwards.
 
-use data::ordered::OrderedMap;
+use data::ordered::{OrderedMap, OrderedSet};
 
 use super::builder::{Builder, Limit, MAX_COLUMNS, is_descending, limit, property};
 use super::{Output, Paging, Plan};
@@ -169,20 +169,19 @@ impl<'a> Steps<'a> {
 
     /// `order` is that of the rows before the first step.
     pub(super) fn build(self, builder: &mut Builder<'_>, mut order: Option<SortKey>) -> Result {
+        let mut computed = OrderedSet::new();
         for step in self.written {
             match step {
                 Written::Load(_) if builder.is_grouped => {
                     return Err("LOAD cannot be applied after projectors or reducers".into());
                 }
-                Written::Load(None) => {
-                    builder.all_fields = builder
-                        .all_fields
-                        .or_else(|| Some(builder.column(Load::All)))
-                }
-                Written::Load(Some(names)) => load(builder, names)?,
+                Written::Load(None) if builder.all_fields.is_some() => {}
+                Written::Load(None) => load_all(builder, &computed),
+                Written::Load(Some(names)) => load(builder, names, &computed)?,
                 Written::Apply { text, name } => {
                     let formula = formula(builder, text)?;
                     let column = builder.show(name, Load::Nothing)?;
+                    computed.insert(column);
                     builder.steps.push(Step::Apply { formula, column });
                 }
                 Written::Filter(text) => {
@@ -216,7 +215,33 @@ fn formula(builder: &mut Builder<'_>, text: &[u8]) -> Result<Formula> {
     })
 }
 
-fn load(builder: &mut Builder<'_>, mut names: Arguments<'_>) -> Result {
+/// If an earlier step has used a field without LOAD, later steps and the reply see it as it was written. A column that APPLY has
+/// `computed` keeps its name.
+fn forget_sortable(builder: &mut Builder<'_>, name: &[u8], computed: &OrderedSet<usize>) {
+    if let Some(column) = builder.named(name)
+        && matches!(builder.loads[column], Load::Field(_, Form::Sortable))
+        && !computed.contains(&column)
+    {
+        builder.remove_name(name);
+    }
+}
+
+fn load_all(builder: &mut Builder<'_>, computed: &OrderedSet<usize>) {
+    builder.all_fields = Some(builder.column(Load::All));
+    let definition = builder.reading.definition;
+    for field in &definition.fields {
+        // `LOAD *` has no value for an alias, or for a field of JSON.
+        if field.sorts_folded() && field.name == field.path && !definition.is_json {
+            forget_sortable(builder, &field.name, computed);
+        }
+    }
+}
+
+fn load(
+    builder: &mut Builder<'_>,
+    mut names: Arguments<'_>,
+    computed: &OrderedSet<usize>,
+) -> Result {
     while names.peek().is_some() {
         let source = property(names.word()?);
         let (name, load) = (
@@ -224,13 +249,7 @@ fn load(builder: &mut Builder<'_>, mut names: Arguments<'_>) -> Result {
             builder.source(source, Form::Loaded),
         );
         match builder.named(source) {
-            // An earlier step has used the field. Later ones see it as it was written.
-            Some(column)
-                if name == source
-                    && matches!(builder.loads[column], Load::Field(_, Form::Sortable)) =>
-            {
-                builder.remove_name(name)
-            }
+            _ if name == source => forget_sortable(builder, name, computed),
             // It names a distance, a score or a computed value, which no document has.
             Some(column)
                 if matches!(load, Load::Path(..))
