@@ -349,3 +349,40 @@ fn a_limit_in_a_transaction_gives_the_same_rows_without_loading_all() {
         assert_eq!(inside[0] == outside[0], counts_all, "{steps}");
     }
 }
+
+#[test]
+fn steps_in_any_order_show_the_written_or_the_computed_value() {
+    let mut run = Run::new(1, 0);
+    run.ask(
+        &[
+            "FT.CREATE i SCHEMA u TEXT SORTABLE g TAG SORTABLE",
+            "HSET d u McD g McD",
+        ]
+        .map(String::from),
+    );
+    for _ in 0..150 {
+        let field = run.dice.pick(&["u", "g"]);
+        let mut query = String::from("FT.AGGREGATE i *");
+        let mut expected = "mcd";
+        for _ in 0..=run.dice.below(4) {
+            let step = run.dice.pick(&[
+                " LOAD *",
+                " LOAD 1 #",
+                " SORTBY 1 @#",
+                " FILTER strlen(@#)",
+                " APPLY upper(@#) AS #",
+            ]);
+            query += &step.replace('#', field);
+            if step.contains("APPLY") {
+                expected = "MCD";
+            } else if step.contains("LOAD") && expected == "mcd" {
+                expected = "McD";
+            }
+        }
+        let with_copy = format!("{query} APPLY @{field} AS copy");
+        let replies = run.ask(&[query.clone(), with_copy]);
+        for (reply, name) in replies.iter().zip([field, "copy"]) {
+            assert_eq!(fields(array_elements(reply)[1])[name], expected, "{query}");
+        }
+    }
+}
