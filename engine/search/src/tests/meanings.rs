@@ -207,3 +207,25 @@ fn a_node_with_maxtextfields_answers_a_node_without() {
     let answers = |data: &Data| Query::part(plan(data), data.index(), &question, start).is_ok();
     assert_eq!(nodes.each_ref().map(answers), [true, true, false]);
 }
+
+#[test]
+fn the_sign_of_a_number_is_a_part_of_its_term() {
+    let documents = [
+        r#"{"t":"report-2020"}"#,
+        r#"{"t":"report 2021"}"#,
+        r#"{"t":"report \\-2020"}"#,
+    ];
+    let data = &mut index_of("$.t AS t TEXT", &documents);
+    for dialect in [1, 2] {
+        for (query, expected) in [
+            ("report -2020", "2"),
+            ("-2020", "2"),
+            ("@t:-2021", ""),
+            ("report-2020", "0"),
+            ("report -(2020)", "1 2"),
+        ] {
+            let line = format!("`{query}` DIALECT {dialect}");
+            assert_eq!(found(data, &line), expected, "{line}");
+        }
+    }
+}

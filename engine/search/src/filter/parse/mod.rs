@@ -225,6 +225,18 @@ impl<'a> Parser<'a> {
         self.cut(word_end(self.text, self.at))
     }
 
+    /// A word, with the sign that [`Parser::peek`] has skipped if it is a number. The hyphen of `covid-19` is no sign.
+    fn signed_word(&mut self) -> Result<&'a [u8]> {
+        let start = self.at;
+        let word = self.word()?;
+        Ok(match self.text[..start] {
+            [.., b'\\', _, b'-'] => word,
+            [.., last, b'-'] if is_word_byte(last) => word,
+            [.., b'-'] if parsed::<u64>(word).is_some() => &self.text[start - 1..self.at],
+            _ => word,
+        })
+    }
+
     /// The value of the parameter whose name follows.
     fn parameter(&mut self) -> Result<&'a [u8]> {
         let name = self.word()?;

@@ -117,7 +117,7 @@ impl<'a> Parser<'a> {
             if self.take_adjacent("$") {
                 self.parameter()?
             } else {
-                self.word()?
+                self.signed_word()?
             },
             &mut term,
         );
