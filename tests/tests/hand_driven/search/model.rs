@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use engine::random::Random;
 
 pub(super) const SCHEMA: &str = "PREFIX 1 d SCHEMA t TEXT u TEXT NOSTEM WEIGHT 3 g TAG INDEXMISSING n NUMERIC v VECTOR HNSW 6 TYPE UINT8 DIM 2 DISTANCE_METRIC L2";
-const WORDS: [&str; 6] = ["cat", "cats", "cart", "dog", "dogs", "fish"];
+const WORDS: [&str; 6] = ["cat", "cats", "cart", "dog", "dogs", "2020"];
 const TAGS: [&str; 4] = ["red", "rest", "Blue", "x"];
 
 pub(super) type Document = BTreeMap<String, String>;
@@ -103,7 +103,7 @@ impl Dice {
                     .any(|it| test(it))
             })
         };
-        match self.below(12) {
+        match self.below(14) {
             0 => (
                 format!("@t:{word}"),
                 Box::new(move |it| {
@@ -141,6 +141,8 @@ impl Dice {
                 Box::new(move |it| number(it).is_some_and(|it| it > low && it <= 2 * low)),
             ),
             10 => (format!("@t:(@u:{word})"), Box::new(|_| false)),
+            11 => ("(-2020)".into(), Box::new(|_| false)),
+            12 => ("(2020)".into(), in_text(|word| word == "2020")),
             _ => (
                 format!("@v:[VECTOR_RANGE {low} $q]"),
                 Box::new(move |it| distance(it).is_some_and(|it| it <= low)),
