@@ -341,9 +341,14 @@ impl Pass {
         budget: &mut Budget,
     ) -> Result<bool> {
         if !self.job.finds_documents() {
-            return self
-                .listing
-                .step(&self.job, contents, revision, &mut self.pipeline, budget);
+            return self.listing.step(
+                &self.job,
+                contents,
+                revision,
+                now,
+                &mut self.pipeline,
+                budget,
+            );
         }
         self.check_slots(scene)?;
         let stray_slots;

@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 
 use data::ordered::{ColdSort, OrderedMap, OrderedSet};
 use data::resp::reply::{Protocol, ReplyWriter};
+use data::time::UnixMillis;
 use data::typos::{TypoSearch, Typos, Verdict};
 
 use super::Job;
@@ -37,17 +38,21 @@ pub(super) struct TermListing {
 }
 
 impl TermListing {
-    /// Lists the terms of documents that have not changed after `revision`. Returns true at the end.
+    /// Lists the terms of documents that have not changed after `revision`, nor expired at `now`. Returns true at the end.
     pub(super) fn step(
         &mut self,
         job: &Job,
         contents: &Contents,
         revision: u64,
+        now: UnixMillis,
         pipeline: &mut Pipeline,
         budget: &mut Budget,
     ) -> Result<bool> {
         let mut rows = Vec::new();
-        let is_shown = |id| contents.documents.is_unchanged_since(id, revision);
+        let is_shown = |id| {
+            contents.documents.is_unchanged_since(id, revision)
+                && contents.documents.is_alive(id, now)
+        };
         let has_ended = match &job.plan.output {
             Output::Spelling(spelling) => self.suggest(
                 spelling,

@@ -386,3 +386,24 @@ fn steps_in_any_order_show_the_written_or_the_computed_value() {
         }
     }
 }
+
+#[test]
+fn the_terms_of_an_expired_key_are_not_listed() {
+    let mut run = Run::new(2, 0);
+    run.ask(&[format!("FT.CREATE i {SCHEMA}")]);
+    // The pause keeps the key from being deleted.
+    run.ask(
+        &[
+            "HSET d t fish g fish",
+            "EXPIRE d 100",
+            "CLIENT PAUSE 900000 WRITE",
+        ]
+        .map(String::from),
+    );
+    for is_listed in [true, false] {
+        for reply in run.ask(&["FT.TAGVALS i g", "FT.SPELLCHECK i fush"].map(String::from)) {
+            assert_eq!(String::from_utf8_lossy(&reply).contains("fish"), is_listed);
+        }
+        run.server.pass(200_000);
+    }
+}
