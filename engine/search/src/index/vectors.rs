@@ -30,7 +30,7 @@ const MAX_UNLINKED_AT_ONCE: usize = 4;
 const NODE_WORK: usize = 300;
 /// Most nodes in [`Points::landmarks`].
 const MAX_LANDMARKS: usize = 8;
-/// For [`LinkSpace`], no vector has a smaller square, so that a vector of zeros has finite distances.
+/// For [`Points::link_space`], no vector has a smaller square, so that a vector of zeros has finite distances.
 const MIN_SQUARE: f64 = 1e-30;
 /// Vectors count as equally long while their squares differ by at most this factor.
 pub(super) const MAX_EQUAL_RATIO: f64 = 1.05;
@@ -109,8 +109,25 @@ pub(crate) struct Points {
 }
 
 impl Points {
-    fn link_space(&self) -> LinkSpace<'_> {
-        LinkSpace { points: self }
+    /// The distances by which nodes choose their links: for IP, the squared Euclidean distance divided by both lengths.
+    ///
+    /// By the inner product, all nodes would want the same few neighbours: the longest vectors.
+    /// Links are mutual, so those nodes would be full, and have no links among each other. This distance grows only with the angle and
+    /// with the ratio of the lengths, so it favours no length. For vectors of one length it has the order of the field's metric.
+    fn link_space(&self) -> Sketches<'_> {
+        Sketches {
+            points: self,
+            is_relative: self.shape.metric == Metric::InnerProduct,
+        }
+    }
+
+    #[inline]
+    fn relative_distance(&self, one: &Point, other: &Point) -> f32 {
+        let squared = match one.sketch.squared_distance(&other.sketch) {
+            Some(squared) => squared.into(),
+            None => self.shape.scalar.squared_distance(&one.bytes, &other.bytes),
+        };
+        (squared / (one.square.max(MIN_SQUARE) * other.square.max(MIN_SQUARE)).sqrt()) as f32
     }
 
     /// One node for each length is enough, as the insertions of the others have begun there.
@@ -129,7 +146,10 @@ impl Points {
     }
 
     pub(crate) fn sketches(&self) -> Sketches<'_> {
-        Sketches { points: self }
+        Sketches {
+            points: self,
+            is_relative: false,
+        }
     }
 
     #[inline]
@@ -259,6 +279,8 @@ impl Space for Points {
 /// The same vectors, with nearly the same distances.
 pub(crate) struct Sketches<'a> {
     points: &'a Points,
+    /// True if distances are relative to the lengths, see [`Points::link_space`].
+    is_relative: bool,
 }
 
 impl Space for Sketches<'_> {
@@ -271,6 +293,9 @@ impl Space for Sketches<'_> {
 
     #[inline]
     fn distance(&self, one: &Point, other: &Point) -> f32 {
+        if self.is_relative {
+            return self.points.relative_distance(one, other);
+        }
         match (
             one.sketch.squared_distance(&other.sketch),
             self.points.shape.metric,
@@ -299,50 +324,6 @@ impl Space for Sketches<'_> {
 
     fn are_equal(one: &Point, other: &Point) -> bool {
         one.bytes == other.bytes
-    }
-}
-
-/// The distances by which nodes choose their links: for IP, the squared Euclidean distance divided by both lengths.
-///
-/// By the inner product, all nodes would want the same few neighbours: the longest vectors.
-/// Links are mutual, so those nodes would be full, and have no links among each other. This distance grows only with the angle and
-/// with the ratio of the lengths, so it favours no length. For vectors of one length it has the order of the field's metric.
-struct LinkSpace<'a> {
-    points: &'a Points,
-}
-
-impl Space for LinkSpace<'_> {
-    type Point = Point;
-
-    #[inline(always)]
-    fn point(&self, id: u32) -> &Point {
-        &self.points.column[id]
-    }
-
-    #[inline]
-    fn distance(&self, one: &Point, other: &Point) -> f32 {
-        let shape = &self.points.shape;
-        if shape.metric != Metric::InnerProduct {
-            return self.points.sketches().distance(one, other);
-        }
-        let squared = match one.sketch.squared_distance(&other.sketch) {
-            Some(squared) => squared.into(),
-            None => shape.scalar.squared_distance(&one.bytes, &other.bytes),
-        };
-        (squared / (one.square.max(MIN_SQUARE) * other.square.max(MIN_SQUARE)).sqrt()) as f32
-    }
-
-    fn landmarks(&self) -> &[u32] {
-        &self.points.landmarks
-    }
-
-    #[inline]
-    fn bytes(point: &Point) -> &[u8] {
-        Sketches::bytes(point)
-    }
-
-    fn are_equal(one: &Point, other: &Point) -> bool {
-        Sketches::are_equal(one, other)
     }
 }
 
@@ -626,7 +607,7 @@ impl Vectors {
         self.graph.as_ref().expect("the field has a graph")
     }
 
-    /// True if a sample shows that [`LinkSpace`] has another order than the field's metric.
+    /// True if a sample shows that [`Points::link_space`] has another order than the field's metric.
     pub(crate) fn has_unequal_lengths(&self) -> bool {
         const SAMPLE: usize = 8;
         let square = |node| self.points.point(node).square;
