@@ -9,6 +9,7 @@ use crate::arguments::Arguments;
 use crate::error::{Result, error, shown};
 use crate::expression::{Expression, Syntax};
 use crate::pipeline::{Form, Formula, Grouping, Load, Reducer, Reduction, Sort, SortKey, Step};
+use crate::schema::{Field, Kind};
 
 /// Each GROUPBY can nest lists once more.
 const MAX_GROUPINGS: usize = 32;
@@ -195,6 +196,7 @@ impl<'a> Steps<'a> {
                 }
             }
         }
+        hide_rounded_numbers(builder, &computed);
         Ok(())
     }
 }
@@ -226,13 +228,34 @@ fn forget_sortable(builder: &mut Builder<'_>, name: &[u8], computed: &OrderedSet
     }
 }
 
+/// The fields of the schema that `LOAD *` returns, with their numbers. It has no value for an alias, or for a field of JSON.
+fn fields_of_load_all<'a>(
+    builder: &Builder<'a>,
+) -> impl Iterator<Item = (usize, &'a Field)> + use<'a> {
+    let definition = builder.reading.definition;
+    let loads_hash = builder.all_fields.is_some() && !definition.is_json;
+    let fields = definition.fields.iter().enumerate();
+    fields.filter(move |(_, field)| loads_hash && field.name == field.path)
+}
+
 fn load_all(builder: &mut Builder<'_>, computed: &OrderedSet<usize>) {
     builder.all_fields = Some(builder.column(Load::All));
-    let definition = builder.reading.definition;
-    for field in &definition.fields {
-        // `LOAD *` has no value for an alias, or for a field of JSON.
-        if field.sorts_folded() && field.name == field.path && !definition.is_json {
+    for (_, field) in fields_of_load_all(builder) {
+        if field.sorts_folded() {
             forget_sortable(builder, &field.name, computed);
+        }
+    }
+}
+
+/// The reply has twelve digits for the column of a number, which would take the place of the full text from `LOAD *`.
+fn hide_rounded_numbers(builder: &mut Builder<'_>, computed: &OrderedSet<usize>) {
+    for (number, field) in fields_of_load_all(builder) {
+        if field.kind == Kind::Numeric
+            && let Some(column) = builder.named(&field.name)
+            && matches!(builder.loads[column], Load::Field(loaded, _) if loaded == number)
+            && !computed.contains(&column)
+        {
+            builder.remove_name(&field.name);
         }
     }
 }

@@ -407,3 +407,22 @@ fn the_terms_of_an_expired_key_are_not_listed() {
         run.server.pass(200_000);
     }
 }
+
+#[test]
+fn load_all_keeps_the_digits_of_a_number_that_a_step_uses() {
+    let mut run = Run::new(1, 0);
+    let time = "1700000000.123456";
+    run.ask(&[format!("FT.CREATE i {SCHEMA}"), format!("HSET d n {time}")]);
+    for (steps, expected) in [
+        ("SORTBY 1 @n LOAD *", time),
+        ("LOAD * FILTER @n>0", time),
+        ("LOAD * APPLY floor(@n) AS n", "1700000000"),
+    ] {
+        let replies = run.ask(&[format!("FT.AGGREGATE i * {steps}")]);
+        assert_eq!(
+            fields(array_elements(&replies[0])[1])["n"],
+            expected,
+            "{steps}"
+        );
+    }
+}
