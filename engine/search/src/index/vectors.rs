@@ -617,6 +617,23 @@ impl Vectors {
         })
     }
 
+    /// True if a sample shows that a few short vectors are the nearest neighbours of most others. That happens with L2 in many
+    /// dimensions. Such hubs are full of links from afar, and have few among each other.
+    pub(crate) fn has_hubs(&self) -> bool {
+        const SAMPLE: usize = 16;
+        const MIN_DIMENSIONS: usize = 32;
+        /// The ratio of the largest square to the smallest.
+        const MIN_RATIO: f64 = 4.0;
+        let shape = &self.points.shape;
+        let squares = || {
+            let sample = self.graph().nodes().iter().take(SAMPLE);
+            sample.map(|node| self.points.point(node).square)
+        };
+        shape.metric == Metric::Euclidean
+            && shape.dimensions >= MIN_DIMENSIONS
+            && squares().fold(0.0, f64::max) > MIN_RATIO * squares().fold(f64::INFINITY, f64::min)
+    }
+
     /// Begins to link a waiting vector.
     pub(crate) fn begin_linking(&self, id: u32) -> Linking {
         debug_assert!(self.waiting.contains(id));

@@ -270,6 +270,16 @@ fn ten_nearest(data: &mut Data, field: &str, target: &[f32]) -> Vec<String> {
     ))
 }
 
+/// The number of the ten nearest vectors of each target that walks find.
+fn right_neighbours(data: &mut Data, targets: impl Iterator<Item = Vec<f32>>) -> usize {
+    let right = |target: Vec<f32>| {
+        let exact = ten_nearest(data, "flat", &target);
+        let found = ten_nearest(data, "v", &target);
+        found.iter().filter(|key| exact.contains(key)).count()
+    };
+    targets.map(right).sum()
+}
+
 /// Numbers around `mean`, times a common factor from 1 to `spread`.
 fn scaled_vector(random: &mut Random, dimensions: usize, mean: f64, spread: f64) -> Vec<f32> {
     let factor = spread.powf(random.unit() * random.unit());
@@ -285,15 +295,24 @@ fn walks_find_vectors_of_any_length_also_after_deletions() {
         data.work(usize::MAX);
         for deleted in [0, 100] {
             (0..deleted).for_each(|number| data.set(number, None));
-            let mut right = 0;
-            for target in (0..20).map(|_| vector()) {
-                let exact = ten_nearest(&mut data, "flat", &target);
-                let found = ten_nearest(&mut data, "v", &target);
-                right += found.iter().filter(|key| exact.contains(key)).count();
-            }
+            let right = right_neighbours(&mut data, (0..20).map(|_| vector()));
             assert!(right >= 170, "{mean} {spread} {deleted}: {right} of 200");
         }
     }
+}
+
+#[test]
+fn walks_find_short_vectors_that_are_near_to_all_others() {
+    let random = &mut Random::new(1);
+    let mut vector = || {
+        let factor = 8.0_f64.powf(random.unit() + random.unit());
+        Vec::from_iter((0..64).map(|_| (factor * (random.unit() - 0.5)) as f32))
+    };
+    // Fewer vectors would all be compared.
+    let mut data = with_flat_twin("L2", &Vec::from_iter((0..1700).map(|_| vector())));
+    data.work(usize::MAX);
+    let right = right_neighbours(&mut data, (0..30).map(|_| vector()));
+    assert!(right >= 175, "{right} of 300");
 }
 
 #[test]

@@ -15,6 +15,8 @@ use crate::run::Aim;
 const SAMPLE: usize = 64;
 /// A walk costs about as much as this many distances of a scan, for each node that it has to keep.
 const WALK_FACTOR: usize = 20;
+/// Without EF_RUNTIME, a walk is this many times as wide in a graph with hubs.
+const HUB_FACTOR: usize = 3;
 /// Nodes between two looks at the budget.
 const BATCH: usize = 64;
 
@@ -144,7 +146,14 @@ fn decide(target: &Target, filter: Option<&mut Matcher<'_>>, scan: &Scan<'_>) ->
     };
     let width = target
         .width
-        .unwrap_or_else(|| usual_width(vectors.len.max(vectors.graph().nodes().len()), needed))
+        .unwrap_or_else(|| {
+            let usual = usual_width(vectors.len.max(vectors.graph().nodes().len()), needed);
+            if vectors.has_hubs() {
+                usual.saturating_mul(HUB_FACTOR)
+            } else {
+                usual
+            }
+        })
         .max(needed);
     let vectors_per_document = (vectors.graph().nodes().len() / vectors.len.max(1)).max(1);
     let pays = |passing: usize| {
