@@ -5,11 +5,10 @@
 //! extra      the seed of its table u64, or the turns of a stream's groups, u32 each; all little-endian
 //! ```
 //!
-//! A value from a snapshot gets the encoding that its size suggests, and a new seed. Then OBJECT ENCODING would change, and a
-//! running HSCAN would miss fields. Entries that were delivered in one millisecond would be claimed in another order.
+//! A value from a snapshot gets the encoding that its size suggests. Then OBJECT ENCODING would change.
+//! Entries that were delivered in one millisecond would be claimed in another order.
 
 use engine::keyspace::HashSeed;
-use engine::random::Random;
 use engine::tier::Codec;
 use engine::time::UnixMillis;
 use engine::value::Encoding;
@@ -160,10 +159,11 @@ impl<'a> Stored<'a> {
         };
         let mut maker = Maker {
             limits,
-            seed,
-            random: &mut Random::beginning_with(
-                self.extra.try_into().map_or(0, u64::from_le_bytes),
-            ),
+            seed: self
+                .extra
+                .try_into()
+                .map(u64::from_le_bytes)
+                .map_or(seed, HashSeed),
             now: UnixMillis(0),
         };
         Some(

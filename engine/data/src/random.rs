@@ -11,14 +11,6 @@ impl Random {
         Random(seed)
     }
 
-    /// Creates the generator whose first number is `first`, by reversing the steps of [`Random::next_u64`].
-    pub fn beginning_with(first: u64) -> Self {
-        let mut z = first;
-        z = (z ^ (z >> 31) ^ (z >> 62)).wrapping_mul(0x3196_42b2_d24d_8ec3);
-        z = (z ^ (z >> 27) ^ (z >> 54)).wrapping_mul(0x96de_1b17_3f11_9089);
-        Random((z ^ (z >> 30) ^ (z >> 60)).wrapping_sub(0x9e37_79b9_7f4a_7c15))
-    }
-
     /// Returns 64 random bits.
     #[inline]
     pub fn next_u64(&mut self) -> u64 {

@@ -22,7 +22,6 @@ use engine::effect::log_form::deletion;
 use engine::effect::notice::Notified;
 use engine::key::slot::Slot;
 use engine::limits::{AccessPolicy, Limits};
-use engine::random::Random;
 use engine::resp::reply::ReplyWriter;
 use engine::series::Name;
 use engine::shard::access;
@@ -257,7 +256,6 @@ fn read(context: &mut ShardContext<'_>, payload: &[u8]) -> Result<Value, Command
         limits: &limits.values,
         seed: context.seed(),
         now: context.due_by(),
-        random: &mut Random::new(context.random().next_u64()),
     };
     payload::read_version(bytes, payload::version_of(payload), &mut maker).map_err(|fault| {
         context.shard().warn(|| refusal(bytes, fault));
@@ -336,7 +334,6 @@ fn check(args: &Args<'_>, limits: &Limits) -> Result<(), CommandError> {
         limits: &limits.values,
         seed: HashSeed(0),
         now: UnixMillis::default(),
-        random: &mut Random::new(0),
     };
     let value = payload::read_version(bytes, version, &mut maker);
     value.map(drop).map_err(|_| BAD_VALUE)

@@ -2,7 +2,6 @@
 
 use engine::key::partition::Partition;
 use engine::limits::AccessPolicy;
-use engine::random::Random;
 use engine::search::schema::Catalog;
 use engine::shard::Shard;
 use engine::shard::access;
@@ -216,7 +215,6 @@ impl Batch {
             limits: &limits.values,
             seed: shard.seed(),
             now: due_by,
-            random: &mut Random::new(shard.random().next_u64()),
         };
         let read = || match partial {
             Some(value) => parts::finish(value, item.layout, reader, &maker),

@@ -84,16 +84,16 @@ fn execute(target: Target, seed: u64, bytes: &mut Vec<u8>) -> (Execution, usize)
     let named = Named(target, seed);
     let mut random = Random::new(seed);
     target.example(&mut random, bytes);
-    let result = read(target, bytes, &mut random);
+    let result = read(target, bytes);
     std::mem::forget(named);
     result
 }
 
 /// Reads `bytes`. Returns the memory it took at most, which is bounded.
-fn read(target: Target, bytes: &[u8], random: &mut Random) -> (Execution, usize) {
+fn read(target: Target, bytes: &[u8]) -> (Execution, usize) {
     let before = USED.get();
     MOST.set(before);
-    let execution = target.read(bytes, random);
+    let execution = target.read(bytes);
     let most = (MOST.get() - before) as usize;
     assert!(
         most <= BUFFER + FACTOR * bytes.len(),
@@ -150,7 +150,6 @@ fn broken_manifests_are_read_or_refused() {
 /// Not by chance: each byte of each example with each of its bits changed, and as the least and the greatest byte.
 #[test]
 fn any_changed_byte_gives_a_value_or_an_error() {
-    let mut random = Random::new(1);
     for target in Target::ALL {
         let (mut taken, mut refused) = (0_u64, 0_u64);
         for mut bytes in target.valid() {
@@ -159,7 +158,7 @@ fn any_changed_byte_gives_a_value_or_an_error() {
                 let flipped = (0..8).map(|bit| byte ^ 1 << bit);
                 for other in flipped.chain([0, 0xff]) {
                     bytes[at] = other;
-                    let (execution, _) = read(target, &bytes, &mut random);
+                    let (execution, _) = read(target, &bytes);
                     taken += u64::from(execution.is_taken);
                     refused += u64::from(!execution.is_taken);
                 }

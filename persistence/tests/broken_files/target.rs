@@ -158,10 +158,10 @@ impl Target {
     ///
     /// # Panics
     /// If whoever reads them does, or a value that was taken is not taken again.
-    pub(crate) fn read(self, bytes: &[u8], random: &mut Random) -> Execution {
+    pub(crate) fn read(self, bytes: &[u8]) -> Execution {
         let is_taken = match self {
-            Target::Snapshot => read_snapshot(bytes, random),
-            Target::Payload => read_value(bytes, random).is_some(),
+            Target::Snapshot => read_snapshot(bytes),
+            Target::Payload => read_value(bytes).is_some(),
             Target::Commands => read_commands(bytes),
             Target::Manifest => read_manifest(bytes),
             Target::Cold => read_cold(bytes),
@@ -171,7 +171,7 @@ impl Target {
     }
 }
 
-fn read_snapshot(bytes: &[u8], random: &mut Random) -> bool {
+fn read_snapshot(bytes: &[u8]) -> bool {
     let Ok(mut reader) = SnapshotReader::new(bytes, bytes.len() as u64, 16, false) else {
         return false;
     };
@@ -179,7 +179,7 @@ fn read_snapshot(bytes: &[u8], random: &mut Random) -> bool {
         match reader.next_record() {
             Ok(Record::Key(key)) => {
                 let value = [&[key.layout.code()], key.value].concat();
-                read_value(&value, random);
+                read_value(&value);
             }
             Ok(Record::End) => return true,
             Ok(_) => {}
@@ -192,7 +192,7 @@ fn read_snapshot(bytes: &[u8], random: &mut Random) -> bool {
 fn cold_values() -> &'static [Vec<u8>] {
     static COLD: OnceLock<Vec<Vec<u8>>> = OnceLock::new();
     COLD.get_or_init(|| {
-        let restored = |bytes| read_value(bytes, &mut Random::new(1)).expect("a valid example");
+        let restored = |bytes| read_value(bytes).expect("a valid example");
         values()
             .iter()
             .map(|bytes| cold_form(&restored(bytes)))
@@ -220,7 +220,7 @@ fn read_cold(bytes: &[u8]) -> bool {
 }
 
 /// Reads type and value.
-fn read_value(bytes: &[u8], random: &mut Random) -> Option<Value> {
+fn read_value(bytes: &[u8]) -> Option<Value> {
     // Small collections, so that examples are tables as often as they are packed.
     let limits = Limits {
         hash_max_listpack_entries: 4,
@@ -232,7 +232,6 @@ fn read_value(bytes: &[u8], random: &mut Random) -> Option<Value> {
     let mut maker = Maker {
         limits: &limits,
         seed: HashSeed(7),
-        random,
         now: NOW,
     };
     let value = payload::read(bytes, &mut maker).ok()?;

@@ -138,7 +138,7 @@ pub(super) fn put(
         &mut Rules {
             now,
             limits,
-            random: context.random(),
+            seed: context.seed(),
         },
     );
     let value = Value::Hash(Box::new(hash.expect("the fields differ")));

@@ -112,15 +112,16 @@ fn geoadd(
     }
     let mut guard = context.edit_or_create::<SortedSet>(args.at(1))?;
     guard.keep_scores(places.each(args).map(|(_, member)| member));
-    let (set, limits, random) = guard.parts();
-    set.expect(places.scores.len(), limits, random);
+    let seed = guard.seed();
+    let (set, limits, _) = guard.parts();
+    set.expect(places.scores.len(), limits, seed);
     let addition = Addition {
         condition: places.condition,
         ..Addition::default()
     };
     let (mut new, mut moved) = (0, 0);
     for (score, member) in places.each(args) {
-        match set.add(score as f64, member, addition, limits, random) {
+        match set.add(score as f64, member, addition, limits, seed) {
             Ok(Added::New(_)) => new += 1,
             Ok(Added::Moved(_)) => moved += 1,
             _ => {}

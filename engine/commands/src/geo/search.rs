@@ -14,7 +14,6 @@ use engine::command::payload::Payload;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use engine::command::traits::{Release, Requires};
 use engine::effect::event::Event;
-use engine::random::Random;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::shard::parcel::Parcel;
@@ -175,7 +174,7 @@ fn search(
     form: Form,
 ) -> Result<Payload, CommandError> {
     let (limits, protocol) = (*context.limits(), context.caller().protocol);
-    let mut random = Random::new(context.random().next_u64());
+    let seed = context.seed();
     let set = context.read_as::<SortedSet>(args.at(form.source()))?;
     let query = Query::parse(args, form, set)?;
     let hits = set.map(|set| Hits::search(set, &query));
@@ -191,7 +190,7 @@ fn search(
     let draft = hits.map(|hits| hits.into_draft(&query, target.stores_distances));
     Ok(match draft {
         Some(draft) if !draft.is_empty() => {
-            let set = Box::new(draft.into_set(&limits.values, &mut random));
+            let set = Box::new(draft.into_set(&limits.values, seed));
             Payload::Value(Parcel::new(set.into_value(), None))
         }
         _ => Payload::Present,

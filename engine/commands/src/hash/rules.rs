@@ -15,15 +15,11 @@ pub(super) fn set_field(
     hash.set(name, value, expiry, &mut rules)
 }
 
-/// The open hash, and the rules for changing it: the time, the limits and the random generator.
+/// The open hash, and the rules for changing it: the time, the limits and the seed.
 #[inline]
 pub(super) fn with_rules<'g>(hash: &'g mut Guard<'_, Hash>) -> (&'g mut Hash, Rules<'g>) {
-    let now = hash.due_by();
-    let (hash, limits, random) = hash.parts();
-    let rules = Rules {
-        now,
-        limits,
-        random,
-    };
+    let (now, seed) = (hash.due_by(), hash.seed());
+    let (hash, limits, _) = hash.parts();
+    let rules = Rules { now, limits, seed };
     (hash, rules)
 }

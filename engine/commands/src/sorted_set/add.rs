@@ -185,11 +185,12 @@ fn add(
         return Ok(());
     };
     guard.keep_scores(pairs.iter().map(|(_, member)| member));
-    let (set, limits, random) = guard.parts();
-    set.expect(pairs.len(), limits, random);
+    let seed = guard.seed();
+    let (set, limits, _) = guard.parts();
+    set.expect(pairs.len(), limits, seed);
     let (mut new, mut moved, mut last) = (0, 0, None);
     for (score, member) in pairs.iter() {
-        let Ok(added) = set.add(score, member, addition, limits, random) else {
+        let Ok(added) = set.add(score, member, addition, limits, seed) else {
             // NaN is only possible with INCR, which has a single member: no other member was changed.
             guard.leave();
             return Err(CommandError::new(

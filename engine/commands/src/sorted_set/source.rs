@@ -93,7 +93,7 @@ pub(super) fn store(context: &mut ShardContext<'_>, key: &[u8], draft: Draft, ev
         return;
     }
     let limits = context.limits().values;
-    let set = draft.into_set(&limits, context.random());
+    let set = draft.into_set(&limits, context.seed());
     let parcel = Parcel::new(Box::new(set).into_value(), None);
     context.install(key, parcel, event);
 }

@@ -86,7 +86,7 @@ impl Open {
 
 /// Adds some of a value's old elements to its copy. Returns true if there are more.
 fn copy_some(value: ValueMut<'_>, copy: &mut Value) -> bool {
-    let (limits, mut random) = (data::limits::Limits::default(), Random::new(1));
+    let limits = data::limits::Limits::default();
     match (value, copy) {
         (ValueMut::String(string), Value::String(StringValue::Raw(copy))) => {
             string.read_past(&mut |bytes| copy.extend_from_slice(bytes))
@@ -102,7 +102,7 @@ fn copy_some(value: ValueMut<'_>, copy: &mut Value) -> bool {
             let mut rules = Rules {
                 now: UnixMillis(0),
                 limits: &limits,
-                random: &mut random,
+                seed: HashSeed(1),
             };
             let expiry = expiry.map_or(NewExpiry::Clear, NewExpiry::At);
             let (name, value) = (name.to_vec(), value.to_vec());
@@ -119,7 +119,7 @@ fn copy_some(value: ValueMut<'_>, copy: &mut Value) -> bool {
             };
             set.read_past(&mut |member, score| {
                 assert_eq!(copy.score(&member.to_vec()), None);
-                copy.insert(score, &member.to_vec(), &limits, &mut random);
+                copy.insert(score, &member.to_vec(), &limits, HashSeed(1));
             })
         }
         (value, copy) => panic!("{value:?} is not {copy:?}"),

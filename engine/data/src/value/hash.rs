@@ -60,14 +60,14 @@ impl Default for Form {
     }
 }
 
-/// Time, limits and randomness for a change of a hash.
+/// Time, limits and seed for a change of a hash.
 pub struct Rules<'a> {
     /// Current time. Fields with an expiry at or before it do not exist any more.
     pub now: UnixMillis,
     /// Limits that determine when a small hash becomes a table.
     pub limits: &'a Limits,
-    /// Source of the hash seed for a new table.
-    pub random: &'a mut Random,
+    /// The server's seed, so that a scan survives the replacement of the hash.
+    pub seed: HashSeed,
 }
 
 /// Effect of setting a field's value on the field's expiry.
@@ -342,7 +342,7 @@ impl Hash {
     /// Converts the hash to a table.
     #[cold]
     fn grow(&mut self, rules: &mut Rules<'_>) {
-        let mut table = FieldTable::new(HashSeed(rules.random.next_u64()));
+        let mut table = FieldTable::new(rules.seed);
         match &self.form {
             Form::Packed(pack) => Pairs(pack.iter()).for_each(|(name, value)| {
                 name.with_bytes(|name| value.with_bytes(|value| table.add(name, value, None)));

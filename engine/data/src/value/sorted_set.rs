@@ -24,7 +24,6 @@ use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::packed::element::Element;
 use crate::packed::listpack::Listpack;
-use crate::random::Random;
 use crate::ranked::member::MemberBox;
 use crate::table::HashSeed;
 use crate::table::past::PastReads;
@@ -61,13 +60,13 @@ impl SortedSet {
 
     /// Creates a sorted set from a listpack of alternating members and scores. Returns None if the listpack is invalid,
     /// not in order, or contains a member twice.
-    pub fn from_listpack(pack: Listpack, limits: &Limits, random: &mut Random) -> Option<Self> {
+    pub fn from_listpack(pack: Listpack, limits: &Limits, seed: HashSeed) -> Option<Self> {
         let packed = Packed::from_listpack(pack)?;
         let is_small = packed.len() as u64 <= limits.zset_max_listpack_entries
             && packed.longest() as u64 <= limits.zset_max_listpack_value;
         let mut set = SortedSet(Form::Packed(packed));
         if !is_small {
-            set.convert(random);
+            set.convert(seed);
         }
         Some(set)
     }
@@ -99,9 +98,9 @@ impl SortedSet {
     }
 
     /// Prepares for adding `members` members. Converts the set to the large form if they are too many for a listpack.
-    pub fn expect(&mut self, members: usize, limits: &Limits, random: &mut Random) {
+    pub fn expect(&mut self, members: usize, limits: &Limits, seed: HashSeed) {
         if members as u64 > limits.zset_max_listpack_entries {
-            self.convert(random);
+            self.convert(seed);
         }
     }
 
@@ -114,7 +113,7 @@ impl SortedSet {
         member: &[u8],
         addition: Addition,
         limits: &Limits,
-        random: &mut Random,
+        seed: HashSeed,
     ) -> Result<Added, NotANumber> {
         debug_assert!(!score.is_nan(), "scores are never NaN");
         loop {
@@ -126,14 +125,14 @@ impl SortedSet {
                 }
                 Form::Indexed(indexed) => return indexed.add(score, member, addition),
             }
-            self.convert(random);
+            self.convert(seed);
         }
     }
 
     /// Sets the score of a member, which is added if it is new. Invariant: `score` is not NaN.
-    pub fn insert(&mut self, score: f64, member: &[u8], limits: &Limits, random: &mut Random) {
+    pub fn insert(&mut self, score: f64, member: &[u8], limits: &Limits, seed: HashSeed) {
         // The result is always Ok, because only increments can fail.
-        let _ = self.add(score, member, Addition::default(), limits, random);
+        let _ = self.add(score, member, Addition::default(), limits, seed);
     }
 
     /// Removes a member and returns its score.
@@ -221,9 +220,9 @@ impl SortedSet {
     }
 
     /// Reverses [`SortedSet::take_ranks`].
-    pub fn put_back(&mut self, members: TakenMembers, limits: &Limits, random: &mut Random) {
+    pub fn put_back(&mut self, members: TakenMembers, limits: &Limits, seed: HashSeed) {
         for member in members.0 {
-            self.insert(member.score(), member.bytes(), limits, random);
+            self.insert(member.score(), member.bytes(), limits, seed);
         }
     }
 
@@ -245,9 +244,8 @@ impl SortedSet {
         matches!(self.0, Form::Indexed(_))
     }
 
-    fn convert(&mut self, random: &mut Random) {
+    fn convert(&mut self, seed: HashSeed) {
         if let Form::Packed(packed) = &self.0 {
-            let seed = HashSeed(random.next_u64());
             let members = packed.walk(0..packed.len());
             self.0 = Form::Indexed(ThinBox::new(Indexed::from_sorted(members, seed)));
         }

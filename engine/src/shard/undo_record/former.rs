@@ -117,7 +117,7 @@ impl Former {
 
     /// Reverses a change of a collection.
     fn restore_part(self, shard: &mut Shard, db: DbIndex, key: Key<'_>, stored: &[u8]) {
-        let (limits, random) = (&shard.limits.values, &mut shard.random);
+        let (limits, seed) = (&shard.limits.values, shard.seed);
         let entry = shard.databases[db.0 as usize].get_mut(key);
         let value = entry.and_then(EntryMut::into_value_mut);
         match (self, value.expect("the collection is restored")) {
@@ -126,7 +126,7 @@ impl Former {
                 let mut rules = Rules {
                     now: EVER,
                     limits,
-                    random,
+                    seed,
                 };
                 hash.set(&stored[name], &stored[value], expiry, &mut rules);
             }
@@ -134,7 +134,7 @@ impl Former {
                 hash.remove(&stored[name], EVER);
             }
             (Former::Member(member, true), ValueMut::Set(set)) => {
-                set.add(&stored[member], limits, shard.seed);
+                set.add(&stored[member], limits, seed);
             }
             (Former::Member(member, false), ValueMut::Set(set)) => {
                 set.remove(&stored[member]);
@@ -142,13 +142,13 @@ impl Former {
             (Former::Score(member, Some(score)), ValueMut::SortedSet(set)) => {
                 // Changing a score in place would not turn 0 into -0.
                 set.remove(&stored[member.clone()]);
-                set.insert(score, &stored[member], limits, random);
+                set.insert(score, &stored[member], limits, seed);
             }
             (Former::Score(member, None), ValueMut::SortedSet(set)) => {
                 set.remove(&stored[member]);
             }
             (Former::Removed(members), ValueMut::SortedSet(set)) => {
-                set.put_back(members, limits, random);
+                set.put_back(members, limits, seed);
             }
             (Former::Shorter(end, count), ValueMut::List(list)) => list.drop_some(end, count),
             (Former::Element(end, element), ValueMut::List(list)) => {

@@ -6,7 +6,6 @@ use engine::keyspace::database::Database;
 use engine::keyspace::key::Key;
 use engine::packed::intset::Intset;
 use engine::packed::listpack::Listpack;
-use engine::random::Random;
 use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::NewValue;
@@ -39,11 +38,10 @@ fn limits() -> Limits {
 }
 
 fn read_body(body: &[u8]) -> Result<Value, Fault> {
-    let (limits, mut random) = (limits(), Random::new(1));
+    let limits = limits();
     let mut maker = Maker {
         limits: &limits,
         seed: SEED,
-        random: &mut random,
         now: NOW,
     };
     read(body, &mut maker)
@@ -155,11 +153,11 @@ fn list(elements: &[Vec<u8>]) -> Value {
 }
 
 fn hash(fields: &[(Vec<u8>, Vec<u8>, Option<u16>)]) -> Value {
-    let (limits, mut random) = (limits(), Random::new(3));
+    let limits = limits();
     let mut rules = Rules {
         now: NOW,
         limits: &limits,
-        random: &mut random,
+        seed: SEED,
     };
     let mut hash = Hash::default();
     for (name, value, expiry) in fields {
@@ -182,7 +180,7 @@ fn set(members: &[Vec<u8>]) -> Value {
 fn sorted_set(members: &[(f64, Vec<u8>)]) -> Value {
     let mut set = SortedSet::default();
     for (score, member) in members {
-        set.insert(*score, member, &limits(), &mut Random::new(3));
+        set.insert(*score, member, &limits(), SEED);
     }
     Value::SortedSet(Box::new(set))
 }

@@ -24,7 +24,6 @@ use super::reader::Reader;
 use super::writer::Writer;
 use data::limits::Limits;
 use engine::packed::listpack::Listpack;
-use engine::random::Random;
 use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::collection::Collection;
@@ -35,10 +34,8 @@ use engine::value::{Type, Value, ValueRef};
 pub struct Maker<'a> {
     /// Size limits of the compact encodings.
     pub limits: &'a Limits,
-    /// Hash seed of sets.
+    /// Hash seed of tables.
     pub seed: HashSeed,
-    /// Source of seeds for other collections.
-    pub random: &'a mut Random,
     /// Current time.
     pub now: UnixMillis,
 }
@@ -49,16 +46,15 @@ impl Maker<'_> {
         make(&mut Maker {
             limits: &Limits::default(),
             seed: HashSeed(0),
-            random: &mut Random::new(0),
             now: UnixMillis(0),
         })
     }
 
-    fn hash_rules(&mut self) -> Rules<'_> {
+    fn hash_rules(&self) -> Rules<'_> {
         Rules {
             now: self.now,
             limits: self.limits,
-            random: self.random,
+            seed: self.seed,
         }
     }
 }

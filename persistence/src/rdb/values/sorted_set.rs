@@ -40,7 +40,7 @@ pub(super) fn write_member(member: Element<'_>, score: f64, writer: &mut Writer<
 pub(super) fn read(
     layout: ValueType,
     reader: &mut Reader<'_>,
-    maker: &mut Maker<'_>,
+    maker: &Maker<'_>,
 ) -> Result<SortedSet, Fault> {
     match layout {
         ValueType::SortedSetListpack => {
@@ -57,14 +57,14 @@ pub(super) fn read(
     }
 }
 
-fn packed(pack: Listpack, maker: &mut Maker<'_>, fault: Fault) -> Result<SortedSet, Fault> {
-    SortedSet::from_listpack(pack, maker.limits, maker.random).ok_or(fault)
+fn packed(pack: Listpack, maker: &Maker<'_>, fault: Fault) -> Result<SortedSet, Fault> {
+    SortedSet::from_listpack(pack, maker.limits, maker.seed).ok_or(fault)
 }
 
 /// `least` is the minimum number of bytes of a member with its score.
 fn read_members(
     reader: &mut Reader<'_>,
-    maker: &mut Maker<'_>,
+    maker: &Maker<'_>,
     least: usize,
     score: fn(&mut Reader<'_>) -> Result<f64, Fault>,
 ) -> Result<SortedSet, Fault> {
@@ -75,7 +75,7 @@ fn read_members(
         let member = reader.string()?;
         draft.push(score(reader)?, &member);
     }
-    let set = draft.into_distinct_set(maker.limits, maker.random);
+    let set = draft.into_distinct_set(maker.limits, maker.seed);
     set.ok_or(fault)
 }
 

@@ -12,7 +12,6 @@ use crate::snapshot::sequence::Sequence;
 use engine::keyspace::entry::Entry;
 use engine::keyspace::key::{HashSeed, Key};
 use engine::limits::Limits;
-use engine::random::Random;
 use engine::shard::Shard;
 use engine::value::string::StringValue;
 use engine::value::{Value, ValueRef};
@@ -187,11 +186,10 @@ fn values_can_be_decoded_before_they_reach_their_shard() {
     let (mut shard_one, mut shard_two) = (filled(), shard());
     let bytes = saved(&mut shard_one, true);
     let mut reader = reader(&bytes).expect("the data is valid");
-    let (limits, mut random) = (data::limits::Limits::default(), Random::new(1));
+    let limits = data::limits::Limits::default();
     let mut maker = Maker {
         limits: &limits,
         seed: shard_two.seed(),
-        random: &mut random,
         now: UnixMillis(0),
     };
     loop {

@@ -9,7 +9,6 @@ use crate::snapshot::load::Loader;
 use data::limits::Limits;
 use engine::key::partition::Partition;
 use engine::keyspace::key::HashSeed;
-use engine::random::Random;
 use persistence::rdb::values::Maker;
 use persistence::snapshot::batch::Batch;
 use persistence::snapshot::reader::RawKey;
@@ -67,14 +66,12 @@ impl<'scope, 'env> LongValues<'scope, 'env> {
         let mut batch = Batch::default();
         batch.push(key);
         self.bytes += batch.size();
-        let (storage, limits, hash_seed) = (self.storage, self.limits, self.seed);
-        let seed = hash_seed.0 ^ key.offset;
+        let (storage, limits, seed) = (self.storage, self.limits, self.seed);
         let thread = self.scope.spawn(move || {
             storage.threads.allocations.note_thread();
             batch.decode(&mut Maker {
                 limits: &limits,
-                seed: hash_seed,
-                random: &mut Random::new(seed),
+                seed,
                 now: storage.loading_time(unix_now()),
             });
             batch

@@ -270,7 +270,7 @@ impl<'a> Unpacked<'a> {
 mod tests {
     use super::*;
     use crate::limits::Limits;
-    use crate::random::Random;
+    use crate::table::HashSeed;
     use proptest::collection::vec;
     use proptest::prelude::*;
 
@@ -284,7 +284,7 @@ mod tests {
             let limits = Limits { hash_max_listpack_entries: 30, ..Limits::default() };
             let (mut together, mut singly) = (Hash::default(), Hash::default());
             for (now, (kind, ttl, pairs)) in (1..).map(UnixMillis).zip(steps) {
-                let rules = &mut Rules { now, limits: &limits, random: &mut Random::new(1) };
+                let rules = &mut Rules { now, limits: &limits, seed: HashSeed(1) };
                 let pairs = pairs.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes()));
                 let (names, at) = (pairs.clone().map(|(name, _)| name), UnixMillis(now.0 + ttl));
                 if let Some(&expiry) = [NewExpiry::Clear, NewExpiry::Keep, NewExpiry::At(at)].get(kind) {

@@ -71,12 +71,12 @@ impl Model {
 }
 
 fn run(steps: Vec<Step>, limits: &Limits) -> Result<(), TestCaseError> {
-    let (mut hash, mut model, mut random) = (Hash::default(), Model::default(), Random::new(1));
+    let (mut hash, mut model) = (Hash::default(), Model::default());
     for step in steps {
         let mut rules = Rules {
             now: model.now,
             limits,
-            random: &mut random,
+            seed: HashSeed(1),
         };
         match step {
             Step::Set(number, value, expiry) => {
@@ -170,12 +170,12 @@ proptest! {
 }
 
 fn filled(fields: usize, limits: &Limits, expiry: impl Fn(usize) -> NewExpiry) -> Hash {
-    let (mut hash, mut random) = (Hash::default(), Random::new(2));
+    let mut hash = Hash::default();
     for number in 0..fields {
         let mut rules = Rules {
             now: UnixMillis(0),
             limits,
-            random: &mut random,
+            seed: HashSeed(1),
         };
         let (name, value) = (format!("f{number}"), format!("v{number}"));
         assert!(hash.set(
@@ -203,11 +203,10 @@ fn the_form_follows_the_limits() {
     assert_eq!(large.encoding().name(), "hashtable");
     assert_eq!(large.next_expiry(), Some(UnixMillis(9)));
     let mut hash = filled(2, &limits, clear);
-    let mut random = Random::new(3);
     let mut rules = Rules {
         now: UnixMillis(0),
         limits: &limits,
-        random: &mut random,
+        seed: HashSeed(1),
     };
     hash.set(b"f1", b"12345678", NewExpiry::Clear, &mut rules);
     assert_eq!(hash.encoding().name(), "listpack");
@@ -265,7 +264,7 @@ fn random_selects_every_live_field_and_no_expired_one() {
 #[test]
 fn a_scan_finds_all_fields_while_the_table_grows() {
     let limits = limits(0, 64);
-    let (mut hash, mut random) = (filled(300, &limits, |_| NewExpiry::Clear), Random::new(5));
+    let mut hash = filled(300, &limits, |_| NewExpiry::Clear);
     let (mut cursor, mut seen, mut added) = (0, std::collections::HashSet::new(), 0);
     loop {
         cursor = hash.scan(cursor, 30, UnixMillis(0), &mut |name, _| {
@@ -278,7 +277,7 @@ fn a_scan_finds_all_fields_while_the_table_grows() {
             let mut rules = Rules {
                 now: UnixMillis(0),
                 limits: &limits,
-                random: &mut random,
+                seed: HashSeed(1),
             };
             hash.set(
                 format!("new{added}").as_bytes(),

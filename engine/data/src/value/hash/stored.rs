@@ -72,7 +72,6 @@ impl Hash {
 mod tests {
     use super::*;
     use crate::limits::Limits;
-    use crate::random::Random;
     use crate::time::UnixMillis;
     use crate::value::collection::Collection;
 
@@ -93,7 +92,7 @@ mod tests {
         let mut rules = Rules {
             now: UnixMillis(0),
             limits: &limits,
-            random: &mut Random::new(1),
+            seed: HashSeed(1),
         };
         let mut encoding = |words: &[&str]| {
             let hash = Hash::from_listpack(pack(words), &mut rules)?;

@@ -9,7 +9,6 @@ use super::{Form, SortedSet};
 use crate::limits::Limits;
 use crate::packed::element::Element;
 use crate::packed::listpack::Listpack;
-use crate::random::Random;
 use crate::table::HashSeed;
 use crate::thin::ThinBox;
 use std::cmp::Ordering;
@@ -112,21 +111,21 @@ impl Draft {
     ///
     /// # Panics
     /// If a member occurs twice.
-    pub fn into_set(self, limits: &Limits, random: &mut Random) -> SortedSet {
-        let set = self.build(limits, random, |_| true);
+    pub fn into_set(self, limits: &Limits, seed: HashSeed) -> SortedSet {
+        let set = self.build(limits, seed, |_| true);
         set.expect("every member occurs once")
     }
 
     /// Like [`Draft::into_set`], for members from files or peers. Returns None if a member occurs twice.
-    pub fn into_distinct_set(self, limits: &Limits, random: &mut Random) -> Option<SortedSet> {
-        self.build(limits, random, Draft::is_distinct)
+    pub fn into_distinct_set(self, limits: &Limits, seed: HashSeed) -> Option<SortedSet> {
+        self.build(limits, seed, Draft::is_distinct)
     }
 
     /// `is_distinct` checks a small set for duplicates. In a large one, the table detects them.
     fn build(
         mut self,
         limits: &Limits,
-        random: &mut Random,
+        seed: HashSeed,
         is_distinct: fn(&Draft) -> bool,
     ) -> Option<SortedSet> {
         self.sort();
@@ -146,7 +145,7 @@ impl Draft {
         let members = self
             .iter()
             .map(|(score, bytes)| (Element::Bytes(bytes), score));
-        let indexed = Indexed::from_distinct(members, HashSeed(random.next_u64()))?;
+        let indexed = Indexed::from_distinct(members, seed)?;
         Some(SortedSet(Form::Indexed(ThinBox::new(indexed))))
     }
 

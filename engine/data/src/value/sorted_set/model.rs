@@ -6,7 +6,7 @@ use super::{
 };
 use crate::limits::Limits;
 use crate::packed::listpack::Listpack;
-use crate::random::Random;
+use crate::table::HashSeed;
 use crate::value::collection::Collection;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -80,7 +80,6 @@ struct Both {
     set: SortedSet,
     model: BTreeMap<Vec<u8>, f64>,
     limits: Limits,
-    random: Random,
 }
 
 impl Both {
@@ -93,7 +92,6 @@ impl Both {
                 zset_max_listpack_value: 8,
                 ..Limits::default()
             },
-            random: Random::new(1),
         }
     }
 
@@ -131,7 +129,7 @@ impl Both {
         };
         let added = self
             .set
-            .add(score, member, addition, &self.limits, &mut self.random);
+            .add(score, member, addition, &self.limits, HashSeed(1));
         assert_eq!(added, expected);
         if let Ok(Added::New(score) | Added::Moved(score)) = added {
             self.model.insert(member.to_vec(), score);
@@ -143,10 +141,10 @@ impl Both {
         for (member, score) in &self.model {
             draft.push(*score, member);
         }
-        self.set = draft.into_set(&self.limits, &mut self.random);
+        self.set = draft.into_set(&self.limits, HashSeed(1));
         if let Some(pack) = self.set.listpack() {
             let pack = Listpack::from_bytes(pack.bytes().to_vec()).expect("it is a listpack");
-            let again = SortedSet::from_listpack(pack, &self.limits, &mut self.random);
+            let again = SortedSet::from_listpack(pack, &self.limits, HashSeed(1));
             self.set = again.expect("it is a sorted set");
         }
     }
@@ -262,7 +260,7 @@ proptest! {
         };
         let mut draft = Draft::new();
         names.iter().for_each(|name| draft.push(0.0, name.as_bytes()));
-        let set = draft.into_set(&limits, &mut Random::new(1));
+        let set = draft.into_set(&limits, HashSeed(1));
         let end = |text: &'static str, exclusive| match exclusive {
             true => LexEnd::Exclusive(text.as_bytes()),
             false => LexEnd::Inclusive(text.as_bytes()),
@@ -325,7 +323,7 @@ fn invalid_listpacks_are_rejected() {
         elements
             .iter()
             .for_each(|element| pack.push_back(element.as_bytes()));
-        SortedSet::from_listpack(pack, &Limits::default(), &mut Random::new(1))
+        SortedSet::from_listpack(pack, &Limits::default(), HashSeed(1))
     };
     assert!(of(&["a", "1", "b", "1.5", "c", "inf"]).is_some());
     for elements in [
@@ -343,11 +341,11 @@ fn invalid_listpacks_are_rejected() {
 #[test]
 fn memory_per_member_is_small() {
     let mut set = SortedSet::default();
-    let (limits, mut random) = (Limits::default(), Random::new(1));
+    let limits = Limits::default();
     for n in 0..100_000_u32 {
         let n = n.wrapping_mul(2_654_435_761) % 100_000;
         let member = format!("m{n:09}");
-        set.insert(f64::from(n), member.as_bytes(), &limits, &mut random);
+        set.insert(f64::from(n), member.as_bytes(), &limits, HashSeed(1));
     }
     let each = set.allocated() / set.len();
     assert!(each <= 70, "{each} bytes a member");

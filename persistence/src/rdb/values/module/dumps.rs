@@ -21,7 +21,6 @@ pub(super) fn decoded(bytes: &[u8]) -> Option<Contents> {
     let mut maker = Maker {
         limits: &Default::default(),
         seed: HashSeed(1),
-        random: &mut Random::new(1),
         now: UnixMillis(0),
     };
     match payload::read(bytes, &mut maker) {

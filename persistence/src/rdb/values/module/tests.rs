@@ -1,4 +1,3 @@
-use engine::random::Random;
 use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::bloom::Bloom;
@@ -54,7 +53,6 @@ fn decoded(bytes: &[u8]) -> Result<Value, FaultKind> {
     let mut maker = Maker {
         limits: &Default::default(),
         seed: HashSeed(1),
-        random: &mut Random::new(1),
         now: UnixMillis(0),
     };
     payload::read(bytes, &mut maker).map_err(|fault| fault.kind)
