@@ -8,6 +8,7 @@ mod garbage;
 mod heads;
 mod memory;
 mod own_expiries;
+mod scans;
 mod snapshot;
 mod table;
 mod tracking;
