@@ -7,6 +7,7 @@ use super::format::{ValueType, Version};
 use super::reader::Reader;
 use super::values::{self, Maker};
 use super::writer::Writer;
+use engine::packed::listpack::Backlens;
 use engine::value::{Value, ValueRef};
 
 /// Size of the version and the checksum in bytes.
@@ -14,12 +15,24 @@ pub(crate) const FOOTER: usize = 10;
 
 /// Encodes a value, in `version` or the first later one that can represent it.
 pub fn dump(value: ValueRef<'_>, version: Version, compresses: bool) -> Vec<u8> {
+    dump_with(value, version, compresses, Backlens::Padded)
+}
+
+/// As [`dump`], with listpacks in this form.
+pub(crate) fn dump_with(
+    value: ValueRef<'_>,
+    version: Version,
+    compresses: bool,
+    backlens: Backlens,
+) -> Vec<u8> {
     let version = values::version_for(value, version);
     let layout = values::layout(value, version);
     let mut payload = vec![layout.code()];
     values::write(
         value,
-        &mut Writer::new(&mut payload, version, compresses).in_memory(),
+        &mut Writer::new(&mut payload, version, compresses)
+            .with_backlens(backlens)
+            .in_memory(),
     );
     seal(payload, version)
 }

@@ -6,6 +6,7 @@ use std::ops::Range;
 use super::format::Version;
 use super::lzf;
 use engine::packed::element::Element;
+use engine::packed::listpack::Backlens;
 use engine::value::string::{IntBuffer, StringRef, parse_int};
 
 /// Strings up to this length are never compressed.
@@ -63,6 +64,7 @@ pub struct Writer<'a> {
     /// True if the whole output stays in memory, as a payload does.
     is_in_memory: bool,
     postponed: Option<&'a mut Postponed>,
+    backlens: Backlens,
 }
 
 impl<'a> Writer<'a> {
@@ -74,6 +76,7 @@ impl<'a> Writer<'a> {
             compresses,
             is_in_memory: false,
             postponed: None,
+            backlens: Backlens::Padded,
         }
     }
 
@@ -81,6 +84,17 @@ impl<'a> Writer<'a> {
     pub(crate) fn postponing(mut self, postponed: Option<&'a mut Postponed>) -> Self {
         self.postponed = postponed.filter(|_| self.compresses);
         self
+    }
+
+    /// Chooses the form of listpacks.
+    pub(crate) fn with_backlens(mut self, backlens: Backlens) -> Self {
+        self.backlens = backlens;
+        self
+    }
+
+    /// Writes the bytes of a listpack.
+    pub(super) fn listpack(&mut self, pack: &[u8]) {
+        self.string(&self.backlens.encode(pack));
     }
 
     /// Declares that the output is not passed on in parts, which enables [`Writer::sparse_string`].

@@ -8,6 +8,7 @@ use engine::keyspace::HashSeed;
 use engine::keyspace::entry::{Entry, EntryMut};
 use engine::keyspace::walk::Head;
 use engine::keyspace::walk::Sink;
+use engine::packed::listpack::Backlens;
 use engine::shard::access;
 use engine::time::UnixMillis;
 use engine::value::piece::Piece;
@@ -48,6 +49,8 @@ pub struct Encoding {
     pub postpones: bool,
     /// Usage data to store with each key.
     pub usage: Usage,
+    /// Form of the listpacks.
+    pub backlens: Backlens,
 }
 
 /// Origin of a chunk.
@@ -289,6 +292,7 @@ impl<O: Outlet> ChunkMaker<O> {
 impl Encoding {
     fn writer(self, draft: &mut Draft) -> Writer<'_> {
         Writer::new(&mut draft.bytes, self.version, self.compresses)
+            .with_backlens(self.backlens)
             .postponing(self.postpones.then_some(&mut draft.postponed))
     }
 
@@ -303,7 +307,11 @@ impl Encoding {
     /// Encodes an entry with a cold value, which is decoded only if the version needs another layout.
     fn write_cold(self, head: Head<'_>, stored: &Stored<'_>, draft: &mut Draft) -> Option<()> {
         let mut writer = self.writer(draft);
-        if !stored.suits(self.version) {
+        let may_change = !matches!(
+            stored.layout,
+            ValueType::String | ValueType::Module | ValueType::Array
+        ) && self.backlens.may_change(stored.bytes.len());
+        if may_change || !stored.suits(self.version) {
             let value = stored.value(HashSeed(0))?;
             write_head(
                 head,

@@ -5,6 +5,7 @@
 use std::io::{Read, Write};
 use std::str::FromStr;
 
+use engine::packed::listpack::Backlens;
 use engine::time::UnixMillis;
 use engine::value::{Origin, Type, Value};
 
@@ -25,6 +26,7 @@ pub struct Target {
     /// Newest version of the format that it reads.
     version: Version,
     is_valkey: bool,
+    backlens: Backlens,
     /// True if it has RedisJSON or valkey-json.
     pub has_json: bool,
     /// True if it has RedisBloom.
@@ -79,9 +81,15 @@ impl FromStr for Target {
             }
         };
         let has_modules = !is_valkey && parts[0] >= 8;
+        let backlens = if is_valkey {
+            Backlens::of_valkey(parts[0].into(), parts.get(1).copied().unwrap_or(0).into())
+        } else {
+            version.backlens_of_redis()
+        };
         Ok(Target {
             version,
             is_valkey,
+            backlens,
             has_json: has_modules,
             has_bloom: has_modules,
             has_time_series: has_modules,
@@ -252,7 +260,7 @@ impl Conversion<'_> {
                 _ => {}
             }
         }
-        let mut writer = Writer::new(bytes, target.version, true);
+        let mut writer = Writer::new(bytes, target.version, true).with_backlens(target.backlens);
         let type_at = raw.write_head(&mut writer);
         let layout = values::write_within_version(value.as_ref(), &mut writer);
         bytes[type_at] = layout.code();

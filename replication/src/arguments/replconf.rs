@@ -6,6 +6,7 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::number::integer;
 use engine::id::Id;
+use engine::packed::listpack::Backlens;
 
 /// Maximum length of an address announced by a replica, in bytes.
 const LONGEST_ADDRESS: usize = 255;
@@ -39,9 +40,13 @@ pub fn introduce(
         // Capabilities that this server does not use are ignored.
         b"capa" => introduction.holding = Holding::parse(value).unwrap_or(introduction.holding),
         b"version" => {
-            let major = value.split(|byte| *byte == b'.').next().map(integer);
+            let mut numbers = value
+                .split(|byte| *byte == b'.')
+                .map_while(|part| integer(part).ok());
+            let [major, minor] = [(); 2].map(|()| numbers.next().unwrap_or(0));
+            introduction.backlens = Backlens::of_valkey(major, minor);
             let product = match major {
-                Some(Ok(9..)) => Product::Valkey,
+                9.. => Product::Valkey,
                 _ => Product::Valkey8,
             };
             introduction.product = introduction.product.max(product);

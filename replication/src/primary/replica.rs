@@ -6,6 +6,7 @@
 //!   Follows                                       partial resync
 //! ```
 
+use engine::packed::listpack::Backlens;
 use engine::time::SteadyMillis;
 
 use crate::offset::ReplicationOffset;
@@ -57,6 +58,8 @@ pub struct SnapshotForm {
     pub content: Content,
     /// True for Valkey's layout.
     pub is_for_valkey: bool,
+    /// Form of the listpacks.
+    pub backlens: Backlens,
 }
 
 /// Properties that a replica reported by REPLCONF before PSYNC.
@@ -78,6 +81,8 @@ pub struct Introduction {
     pub content: Content,
     /// Kind of server.
     pub product: Product,
+    /// Form of the listpacks that it reads.
+    pub backlens: Backlens,
     /// True if it used SYNC: it gets neither ID nor offset, and sends no acknowledgements.
     pub is_mute: bool,
     /// Data that it has.
@@ -92,6 +97,12 @@ impl Introduction {
         SnapshotForm {
             content: self.content,
             is_for_valkey: self.product == Product::Valkey && self.knows_eof,
+            // Another form is sent without a file.
+            backlens: if self.knows_eof {
+                self.backlens
+            } else {
+                Backlens::Padded
+            },
         }
     }
 

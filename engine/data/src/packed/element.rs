@@ -11,7 +11,7 @@
 //!
 //! The element ends with its backward length: the number of bytes above, for walking backwards. It takes 1 to 5 bytes
 //! of 7 bits each, read from the last byte to the first. Every byte except the last one read has its top bit set. The
-//! lengths 16383 and 2097151 already take one byte more than they need, as in Redis.
+//! lengths 16383 and 2097151 already take one byte more than they need, as in Redis before 8.8; see `listpack::backlens`.
 
 use crate::value::string::{IntBuffer, int_len, parse_int};
 use std::hash::{Hash, Hasher};

@@ -16,10 +16,12 @@
 //!   reads outside the listpack.
 //! - The capacity is a size class of the allocator, so no memory is lost to the allocator's rounding.
 
+mod backlens;
 mod edit;
 mod search;
 mod validate;
 
+pub use backlens::Backlens;
 pub(crate) use search::MANY_SEARCHES;
 pub use search::{Finder, searches_to_prepare};
 

@@ -47,10 +47,10 @@ pub(super) fn table_layout(next_expiry: Option<UnixMillis>, version: Version) ->
 pub(super) fn write(hash: &Hash, writer: &mut Writer<'_>) {
     let least = hash.next_expiry().map_or(0, |at| at.0);
     match (layout(hash, writer.version()), hash.listpack()) {
-        (ValueType::HashListpack, Some(pack)) => writer.string(pack.bytes()),
+        (ValueType::HashListpack, Some(pack)) => writer.listpack(pack.bytes()),
         (ValueType::HashListpackEx, Some(pack)) => {
             writer.millis(least);
-            writer.string(pack.bytes());
+            writer.listpack(pack.bytes());
         }
         _ => {
             let least = write_least(hash.next_expiry(), writer);

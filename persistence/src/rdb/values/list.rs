@@ -20,12 +20,16 @@ pub(super) fn write(list: &List, writer: &mut Writer<'_>) {
 }
 
 pub(super) fn write_node(node: NodeRef<'_>, writer: &mut Writer<'_>) {
-    let (kind, bytes) = match node {
-        NodeRef::Plain(element) => (PLAIN, element),
-        NodeRef::Packed(pack) => (PACKED, pack.bytes()),
-    };
-    writer.number(kind);
-    writer.string(bytes);
+    match node {
+        NodeRef::Plain(element) => {
+            writer.number(PLAIN);
+            writer.string(element);
+        }
+        NodeRef::Packed(pack) => {
+            writer.number(PACKED);
+            writer.listpack(pack.bytes());
+        }
+    }
 }
 
 type ReadNode = fn(&mut Reader<'_>) -> Result<Node, Fault>;

@@ -24,14 +24,10 @@ pub(super) fn layout(set: &Set, version: Version) -> ValueType {
 }
 
 pub(super) fn write(set: &Set, writer: &mut Writer<'_>) {
-    let packed = match layout(set, writer.version()) {
-        ValueType::SetIntset => set.intset().map(Intset::bytes),
-        ValueType::SetListpack => set.listpack().map(|pack| pack.bytes()),
-        _ => None,
-    };
-    match packed {
-        Some(bytes) => writer.string(bytes),
-        None => {
+    match (layout(set, writer.version()), set.intset(), set.listpack()) {
+        (ValueType::SetIntset, Some(ints), _) => writer.string(ints.bytes()),
+        (ValueType::SetListpack, _, Some(pack)) => writer.listpack(pack.bytes()),
+        _ => {
             writer.number(set.len() as u64);
             set.iter().for_each(|member| writer.element(member));
         }

@@ -24,7 +24,7 @@ pub(super) fn layout(sorted_set: &SortedSet) -> ValueType {
 
 pub(super) fn write(sorted_set: &SortedSet, writer: &mut Writer<'_>) {
     if let Some(pack) = sorted_set.listpack() {
-        return writer.string(pack.bytes());
+        return writer.listpack(pack.bytes());
     }
     writer.number(sorted_set.len() as u64);
     for (member, score) in sorted_set.walk_back(0..sorted_set.len()) {

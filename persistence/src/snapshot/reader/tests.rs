@@ -12,6 +12,7 @@ use crate::snapshot::sequence::Sequence;
 use engine::keyspace::entry::Entry;
 use engine::keyspace::key::{HashSeed, Key};
 use engine::limits::Limits;
+use engine::packed::listpack::Backlens;
 use engine::shard::Shard;
 use engine::value::string::StringValue;
 use engine::value::{Value, ValueRef};
@@ -71,6 +72,7 @@ fn begin_snapshot(shard: &mut Shard, compresses: bool) -> Chunks {
         compresses,
         postpones: true,
         usage: Usage::None,
+        backlens: Backlens::Padded,
     };
     shard.begin_snapshot(|db| {
         let source = Source {

@@ -17,7 +17,8 @@ use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
-use replication::primary::ResyncRequest;
+use persistence::rdb::format::Version;
+use replication::primary::{Product, ResyncRequest};
 use replication::{ReplicationId, ReplicationOffset};
 use storage::replication::replica::following::ReplicationRole;
 
@@ -154,7 +155,16 @@ fn begin(
         ));
     }
     note_address(connection);
-    connection.replication.introduction().is_mute = is_mute;
+    let introduction = connection.replication.introduction();
+    introduction.is_mute = is_mute;
+    // Redis does not report its version. Tools keep the snapshot, which an earlier Darter may have to load.
+    if introduction.product == Product::Redis
+        && !introduction.wants_snapshot_only
+        && !introduction.is_observer
+    {
+        introduction.backlens =
+            Version(core.context.settings.snapshot.rdb_version).backlens_of_redis();
+    }
     admit_member(core, connection, request)?;
     Ok(Answered::Nothing)
 }

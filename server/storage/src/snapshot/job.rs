@@ -121,6 +121,7 @@ impl Job {
             compresses: settings.snapshot.rdbcompression.is_on && self.purpose != Purpose::Slots,
             postpones: !self.purpose.keeps_locks(),
             usage,
+            backlens: self.form.backlens,
         }
     }
 

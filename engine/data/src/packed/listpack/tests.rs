@@ -234,3 +234,23 @@ proptest! {
         }
     }
 }
+
+#[test]
+#[cfg_attr(miri, ignore = "has megabytes")]
+fn both_forms_of_backward_lengths_are_read() {
+    for (len, end) in [
+        (16_377, &[b'x', 0x7f, 0xfe, END][..]),
+        (16_378, &[b'x', 0x7f, 0xff, END]),
+        (16_379, &[b'x', 1, 0x80, 0x80, END]),
+        (2_097_146, &[b'x', 0x7f, 0xff, 0xff, END]),
+    ] {
+        let long = vec![b'x'; len];
+        let pack = of(&[long.as_slice(), b"0", b"", long.as_slice()]);
+        let shortest = Backlens::Shortest.encode(pack.bytes()).into_owned();
+        assert!(shortest.ends_with(end), "{len}");
+        for bytes in [shortest, pack.bytes().to_vec()] {
+            let read = Listpack::from_bytes(bytes).expect("it is valid");
+            assert!(read.bytes() == pack.bytes(), "{len}");
+        }
+    }
+}

@@ -1,18 +1,22 @@
 //! Validation of listpacks that come from clients, files or peers.
 
+use super::backlens::{Backlens, convert};
 use super::{END, HEADER, Listpack, UNKNOWN};
-use crate::packed::element::{Element, backlen_size, pack_backlen};
+use crate::packed::element::Element;
 
 impl Listpack {
     /// Accepts `bytes` only if they are a valid listpack: total size, end byte, every element, every backward length
-    /// and the element count are checked.
-    pub fn from_bytes(bytes: Vec<u8>) -> Option<Listpack> {
+    /// and the element count are checked. Both forms of [`Backlens`] are valid.
+    pub fn from_bytes(mut bytes: Vec<u8>) -> Option<Listpack> {
         let total = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
         if total != bytes.len() || total < Listpack::EMPTY_BYTES || bytes[total - 1] != END {
             return None;
         }
         let counted = u16::from_le_bytes([bytes[4], bytes[5]]);
-        let count = count(&bytes[HEADER..total - 1])?;
+        let count = count(&bytes[HEADER..total - 1]).or_else(|| {
+            bytes = convert(&bytes, Backlens::Shortest, Backlens::Padded)?;
+            count(&bytes[HEADER..bytes.len() - 1])
+        })?;
         (counted == UNKNOWN || usize::from(counted) == count).then(|| Listpack {
             block: bytes.into(),
         })
@@ -40,10 +44,7 @@ fn count(mut elements: &[u8]) -> Option<usize> {
     let mut count = 0;
     while !elements.is_empty() {
         let (_, data) = Element::unpack(elements)?;
-        let mut expected = [0; 5];
-        let expected = &mut expected[..backlen_size(data)];
-        pack_backlen(data, expected);
-        elements = elements[data..].strip_prefix(&*expected)?;
+        elements = elements[data..].strip_prefix(Backlens::Padded.pack(data, &mut [0; 5]))?;
         count += 1;
     }
     Some(count)
