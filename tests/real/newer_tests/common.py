@@ -52,6 +52,17 @@ def run(server: Node | Link, commands: str) -> list[Any]:
     return [server.ask(*command.split()) for command in commands.split(";")]
 
 
+def add_boundary_elements(link: Link) -> None:
+    """Adds elements around each length at which a listpack changes its encoding, to all types that have listpacks."""
+    link.ask("CONFIG", "SET", "list-max-listpack-size", -5)
+    for kind in ("hash", "set", "zset"):
+        link.ask("CONFIG", "SET", f"{kind}-max-listpack-value", 20000)
+    for length in (limit + step for limit in (63, 125, 4095, 16378) for step in (-1, 0, 1)):
+        text = "x" * length
+        run(link, f"XADD x * f {text}; RPUSH l {text}; HSET h {length} {text}; SADD t {text}; ZADD z 1 {text}")
+    link.ask("XADD", "long", "*", "f", "x" * 2097146)
+
+
 def tool(*words: object) -> tuple[int, str]:
     """Status and output of one of Darter's tools."""
     result = subprocess.run([DARTER, *map(str, words)], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=PATIENCE)

@@ -8,7 +8,7 @@ import shutil
 import time
 
 from cluster_nodes import DARTER, Node
-from common import LATE, REDIS8, VALKEY, NewerTest, data, run
+from common import LATE, REDIS8, VALKEY, NewerTest, add_boundary_elements, data, run
 from resp_link import Link, ReplyError
 
 SECONDS = float(os.environ.get("CHAIN_SECONDS", 0))
@@ -95,6 +95,20 @@ class Chains(NewerTest):
         redis = self.follow(REDIS8, darter)
         self.assert_equal_data(darter, redis)
         self.assertEqual(run(redis, "REPLICAOF NO ONE; XADD x IDMP p 1 * a b")[1], first)
+
+    def test_elements_of_all_encodings_pass_full_syncs(self) -> None:
+        for program, version in ((REDIS8, "14"), (VALKEY, "10")):
+            primary = self.cluster.server(program)
+            add_boundary_elements(self.connect(primary))
+            limits = [word for kind in ("hash", "set", "zset") for word in (f"--{kind}-max-listpack-value", "20000")]
+            middle = self.follow(DARTER, primary, "--rdb-version", version, *limits)
+            self.assert_equal_data(primary, middle, self.follow(program, middle))
+
+    def test_elements_of_all_encodings_migrate_to_redis(self) -> None:
+        darter, redis = self.cluster.server(DARTER, ["--rdb-version", "14"]), self.cluster.server(REDIS8)
+        add_boundary_elements(self.connect(darter))
+        darter.ask("MIGRATE", "127.0.0.1", redis.port, "", 0, 60000, "COPY", "KEYS", *darter.ask("KEYS", "*"))
+        self.assertEqual(data(redis), data(darter))
 
     def test_their_append_only_files_load(self) -> None:
         for program, own in ((REDIS8, OF_REDIS), (VALKEY, OF_VALKEY)):

@@ -1,7 +1,7 @@
 """Files and tools of a move."""
 
 from cluster_nodes import DARTER, Node
-from common import LATE, REDIS8, VALKEY, NewerTest, by_name, data, run, tool
+from common import LATE, REDIS8, VALKEY, NewerTest, add_boundary_elements, by_name, data, run, tool
 from importing import ImportTest
 
 DATA = f"SET s v PXAT {LATE}; HSET h a 1 b 2; HPEXPIREAT h {LATE} FIELDS 1 a; XADD x 1-1 a b; SELECT 1; SADD t a"
@@ -20,6 +20,14 @@ class Backups(NewerTest):
         run(self.connect(server), DATA)
         expected = data(server)
         for program, version in ((VALKEY, "valkey-9.1"), (REDIS8, "redis-8.8"), (VALKEY, "valkey-9"), (DARTER, "8.6")):
+            status, text, server = self.move(server, program, "--for-version", version)
+            self.assertEqual((status, data(server)), (0, expected), text)
+
+    def test_elements_of_all_encodings_go_round_all_servers(self) -> None:
+        server = self.cluster.server(DARTER)
+        add_boundary_elements(self.connect(server))
+        expected = data(server)
+        for program, version in ((VALKEY, "valkey-9.1"), (DARTER, "8.8"), (REDIS8, "8.8"), ("redis-server", "7.0")):
             status, text, server = self.move(server, program, "--for-version", version)
             self.assertEqual((status, data(server)), (0, expected), text)
 
