@@ -14,6 +14,9 @@ use crate::value::{ValueMut, ValueRef};
 /// left to active expiry.
 const FIELDS_OF_A_LOOK: usize = 1000;
 
+/// The [heavy work](Shard::heavy_work) of deleting one of them.
+const FIELD_WORK: usize = 1000;
+
 /// The state of active expiry after its last batch.
 #[derive(Default)]
 pub(super) struct Progress {
@@ -202,8 +205,24 @@ impl Shard {
     #[cold]
     pub(crate) fn expire_fields_seen(&mut self, db: DbIndex, key: Key<'_>, now: UnixMillis) {
         if !self.keeps_expired(now) {
-            self.keep_due_fields(db, key, now, FIELDS_OF_A_LOOK);
-            self.expire_fields(db, key, now, FIELDS_OF_A_LOOK);
+            let most = self.fields_of_look(db, key, now);
+            self.keep_due_fields(db, key, now, most);
+            let gone = self.expire_fields(db, key, now, most);
+            self.heavy_work += gone * FIELD_WORK;
+        }
+    }
+
+    /// A transaction, script or block can't pause after a heavy step. Its further commands delete many fields only if
+    /// these are the last expired ones, as that decides whether the key exists.
+    fn fields_of_look(&self, db: DbIndex, key: Key<'_>, now: UnixMillis) -> usize {
+        if self.has_done_heavy_step()
+            && let Some(entry) = self.database(db).get(key)
+            && let Some(ValueRef::Hash(hash)) = entry.hot_value()
+            && hash.due(now) > FIELDS_OF_A_LOOK
+        {
+            1
+        } else {
+            FIELDS_OF_A_LOOK
         }
     }
 

@@ -140,6 +140,23 @@ fn writes_to_hidden_fields_have_the_same_effect_in_a_replay() {
 }
 
 #[test]
+fn the_commands_of_one_turn_delete_few_of_many_expired_fields() {
+    let pairs = String::from_iter((0..5000).map(|field| format!(" gone{field} 1")));
+    for line in ["HLEN h", "HEXISTS h live", "EXISTS h", "HINCRBY h live 0"] {
+        let mut shard = shard();
+        run(&mut shard, &format!("HSETEX h PX 10 FIELDS 5000{pairs}"));
+        run(&mut shard, "HSET h live 1");
+        run(&mut shard, "HSETEX small PX 10 FIELDS 3 a 1 b 1 c 1");
+        for _ in 0..20 {
+            assert_eq!(run_later(&mut shard, line), ":1", "{line}");
+        }
+        assert_eq!(run_later(&mut shard, "EXISTS small"), ":0");
+        assert!(shard.stats.expired_fields < 1100, "{line}");
+        assert!(shard.ends_turn(), "{line}");
+    }
+}
+
+#[test]
 fn random_fields_among_many_expired_ones_take_one_pass() {
     let mut shard = shard();
     let pairs = String::from_iter((0..5000).map(|field| format!(" gone{field} 1")));

@@ -93,12 +93,13 @@ impl NewExpiry {
 }
 
 impl Hash {
-    /// Number of fields that exist at `now`. Takes time in proportion to the number of expired fields.
+    /// Number of fields that exist at `now`. Takes time in proportion to the fields that have expired since the last call.
     pub fn live_len(&self, now: UnixMillis) -> usize {
         self.len() - self.due(now)
     }
 
-    fn due(&self, now: UnixMillis) -> usize {
+    /// Number of expired fields.
+    pub fn due(&self, now: UnixMillis) -> usize {
         match &self.form {
             Form::Packed(_) => 0,
             Form::Timed(timed) => timed.due(now),

@@ -3,6 +3,8 @@
 use crate::table::size_class::size_class;
 use crate::time::UnixMillis;
 use std::collections::BTreeSet;
+use std::ops::Bound::{Excluded, Included};
+use std::sync::{Mutex, PoisonError};
 
 pub(super) type Expiry = (UnixMillis, u64);
 
@@ -17,7 +19,67 @@ const TREE_BYTES: usize = 2 * size_of::<Expiry>();
 pub(super) enum Expiries {
     /// One long value makes a hash large, so many have only a few fields.
     Few(Vec<Expiry>),
-    Many(BTreeSet<Expiry>),
+    Many(Box<Tree>),
+}
+
+/// Many expiries. Each is counted once when it becomes due, and not by every read.
+pub(super) struct Tree {
+    all: BTreeSet<Expiry>,
+    /// Reads update it. A `Cell` would keep threads from sharing values.
+    counted: Mutex<Counted>,
+}
+
+/// The number of expiries at or before a time.
+struct Counted {
+    until: UnixMillis,
+    count: usize,
+}
+
+impl Tree {
+    fn new(all: BTreeSet<Expiry>) -> Tree {
+        let until = UnixMillis(i64::MIN);
+        let count = all.range(..=(until, u64::MAX)).count();
+        Tree {
+            all,
+            counted: Mutex::new(Counted { until, count }),
+        }
+    }
+
+    /// Notes that an expiry was added or removed.
+    fn note(&mut self, (at, _): Expiry, change: isize) {
+        let counted = self
+            .counted
+            .get_mut()
+            .unwrap_or_else(PoisonError::into_inner);
+        if at <= counted.until {
+            counted.count = counted.count.wrapping_add_signed(change);
+        }
+    }
+
+    fn count_until(&self, now: UnixMillis) -> usize {
+        // On a replica nothing is due for the primary's commands. They must not reset the count.
+        if self.all.first().is_none_or(|(at, _)| *at > now) {
+            return 0;
+        }
+        let between = |from: UnixMillis, to: UnixMillis| {
+            let bounds = (Excluded((from, u64::MAX)), Included((to, u64::MAX)));
+            self.all.range::<Expiry, _>(bounds).count()
+        };
+        let mut counted = self.counted.lock().unwrap_or_else(PoisonError::into_inner);
+        let until = std::mem::replace(&mut counted.until, now);
+        if now < until {
+            counted.count -= between(now, until);
+        } else {
+            counted.count += between(until, now);
+        }
+        counted.count
+    }
+}
+
+impl Clone for Tree {
+    fn clone(&self) -> Tree {
+        Tree::new(self.all.clone())
+    }
 }
 
 impl Default for Expiries {
@@ -29,9 +91,14 @@ impl Default for Expiries {
 impl Expiries {
     pub(super) fn insert(&mut self, expiry: Expiry) {
         match self {
-            Expiries::Many(tree) => _ = tree.insert(expiry),
+            Expiries::Many(tree) => {
+                if tree.all.insert(expiry) {
+                    tree.note(expiry, 1);
+                }
+            }
             Expiries::Few(few) if few.len() == MAX_FEW => {
-                *self = Expiries::Many(few.iter().copied().chain([expiry]).collect())
+                let all = few.iter().copied().chain([expiry]).collect();
+                *self = Expiries::Many(Box::new(Tree::new(all)));
             }
             Expiries::Few(few) => {
                 if let Err(index) = few.binary_search(&expiry) {
@@ -46,7 +113,11 @@ impl Expiries {
 
     pub(super) fn remove(&mut self, expiry: Expiry) {
         match self {
-            Expiries::Many(tree) => _ = tree.remove(&expiry),
+            Expiries::Many(tree) => {
+                if tree.all.remove(&expiry) {
+                    tree.note(expiry, -1);
+                }
+            }
             Expiries::Few(few) => {
                 if let Ok(index) = few.binary_search(&expiry) {
                     few.remove(index);
@@ -57,14 +128,18 @@ impl Expiries {
 
     pub(super) fn first(&self) -> Option<Expiry> {
         match self {
-            Expiries::Many(tree) => tree.first().copied(),
+            Expiries::Many(tree) => tree.all.first().copied(),
             Expiries::Few(few) => few.first().copied(),
         }
     }
 
     pub(super) fn remove_first(&mut self) {
         match self {
-            Expiries::Many(tree) => _ = tree.pop_first(),
+            Expiries::Many(tree) => {
+                if let Some(first) = tree.all.pop_first() {
+                    tree.note(first, -1);
+                }
+            }
             Expiries::Few(few) if few.is_empty() => {}
             Expiries::Few(few) => _ = few.remove(0),
         }
@@ -74,7 +149,7 @@ impl Expiries {
     pub(super) fn until(&self, now: UnixMillis) -> impl Iterator<Item = Expiry> {
         let (few, tree) = match self {
             Expiries::Few(few) => (&few[..], None),
-            Expiries::Many(tree) => (&[][..], Some(tree)),
+            Expiries::Many(tree) => (&[][..], Some(&tree.all)),
         };
         few.iter()
             .chain(tree.into_iter().flatten())
@@ -82,10 +157,18 @@ impl Expiries {
             .take_while(move |(at, _)| *at <= now)
     }
 
+    /// The number of expiries up to `now`.
+    pub(super) fn count_until(&self, now: UnixMillis) -> usize {
+        match self {
+            Expiries::Many(tree) => tree.count_until(now),
+            Expiries::Few(few) => few.partition_point(|(at, _)| *at <= now),
+        }
+    }
+
     /// Heap memory in bytes.
     pub(super) fn allocated(&self) -> usize {
         match self {
-            Expiries::Many(tree) => tree.len() * TREE_BYTES,
+            Expiries::Many(tree) => size_class(size_of::<Tree>()) + tree.all.len() * TREE_BYTES,
             Expiries::Few(few) => size_class(few.capacity() * size_of::<Expiry>()),
         }
     }

@@ -148,7 +148,9 @@ impl FieldTable {
 
     /// Number of fields that have expired at `now`.
     pub(super) fn due(&self, now: UnixMillis) -> usize {
-        self.expired(now).count()
+        self.times
+            .as_ref()
+            .map_or(0, |times| times.due.count_until(now))
     }
 
     /// Removes up to `most` expired fields and passes their names to `gone`. Returns how many it removed.
