@@ -124,6 +124,10 @@ fn run(steps: Vec<Step>, limits: &Limits) -> Result<(), TestCaseError> {
 fn check(hash: &Hash, model: &Model) -> Result<(), TestCaseError> {
     let now = model.now;
     prop_assert_eq!(hash.len(), model.fields.len());
+    for time in [now.0 + 50, i64::MIN, now.0 - 5].map(UnixMillis) {
+        let live = model.fields.values().filter(|(_, at)| is_alive(*at, time));
+        prop_assert_eq!(hash.live_len(time), live.count());
+    }
     prop_assert_eq!(hash.live_len(now), model.live());
     prop_assert_eq!(hash.next_expiry(), model.next_expiry());
     for number in 0..60 {
