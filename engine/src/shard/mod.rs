@@ -416,6 +416,7 @@ impl Shard {
     /// Empties a database without informing clients.
     fn clear(&mut self, db: DbIndex, lazily: bool) {
         self.indexes.announce_replacement(Some(db));
+        self.own_expiries.clear(db);
         let database = &mut self.databases[db.0 as usize];
         if database.is_walking() {
             self.set_aside.push(database.set_aside());
@@ -461,6 +462,7 @@ impl Shard {
         self.indexes.announce_replacement(Some(one));
         self.indexes.announce_replacement(Some(other));
         self.databases.swap(one.0 as usize, other.0 as usize);
+        self.own_expiries.swap(one, other);
         if [one, other].contains(&indexes::INDEXED) {
             self.rebuild_indexes();
         }

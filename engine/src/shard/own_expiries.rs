@@ -1,23 +1,32 @@
 //! On a replica, the keys that got an expiry from the replica's own clients. The primary does not know them, so the
 //! replica deletes them itself. All other expired keys are only hidden until the primary deletes them.
 //!
-//! An entry is not removed when its key changes. Instead, the key's expiry is compared when the entry is due.
+//! A key has at most one record. It is dropped when the key loses that expiry.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::Shard;
+use super::undo_record::Former;
 use crate::key::partition::{ByPartition, Partition, Partitioning};
 use crate::keyspace::DbIndex;
 use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
 
-type Due = (UnixMillis, DbIndex, Box<[u8]>);
+type Due = (UnixMillis, DbIndex, Arc<[u8]>);
+
+/// The records of one database in one partition.
+#[derive(Debug, Default)]
+struct Records {
+    by_key: BTreeMap<Arc<[u8]>, UnixMillis>,
+    by_time: BTreeSet<(UnixMillis, Arc<[u8]>)>,
+}
 
 /// Keys that a replica expires by itself.
 #[derive(Debug, Default)]
 pub struct OwnExpiries {
     is_kept: bool,
-    due: ByPartition<BTreeSet<Due>>,
+    due: ByPartition<BTreeMap<DbIndex, Records>>,
 }
 
 impl OwnExpiries {
@@ -44,22 +53,76 @@ impl OwnExpiries {
         self.due.move_to(partition, &mut other.due);
     }
 
+    /// The number of records.
+    pub fn count(&self) -> usize {
+        let all = self.due.values().iter().flat_map(BTreeMap::values);
+        all.map(|records| records.by_time.len()).sum()
+    }
+
+    /// Replaces or drops the record of a key.
+    pub(super) fn set(&mut self, db: DbIndex, key: Key<'_>, expiry: Option<UnixMillis>) {
+        let records = self.due.at_slot(key.slot()).entry(db).or_default();
+        if let Some((name, at)) = records.by_key.remove_entry(key.bytes()) {
+            records.by_time.remove(&(at, name));
+        }
+        if let Some(at) = expiry {
+            let name: Arc<[u8]> = key.bytes().into();
+            records.by_key.insert(name.clone(), at);
+            records.by_time.insert((at, name));
+        }
+    }
+
+    fn get(&self, db: DbIndex, key: Key<'_>) -> Option<UnixMillis> {
+        let partition = self.due.partitioning().of_slot(key.slot());
+        let records = self.due.get(partition)?.get(&db)?;
+        records.by_key.get(key.bytes()).copied()
+    }
+
+    pub(super) fn clear(&mut self, db: DbIndex) {
+        for databases in self.due.values_mut() {
+            databases.remove(&db);
+        }
+    }
+
+    pub(super) fn swap(&mut self, one: DbIndex, other: DbIndex) {
+        for databases in self.due.values_mut() {
+            let moved = [(one, other), (other, one)]
+                .map(|(from, to)| databases.remove(&from).map(|records| (to, records)));
+            databases.extend(moved.into_iter().flatten());
+        }
+    }
+
     fn take_due(&mut self, now: UnixMillis) -> Option<Due> {
-        let mut partitions = self.due.values_mut().iter_mut();
-        partitions
-            .find(|due| due.first().is_some_and(|(at, ..)| *at <= now))?
-            .pop_first()
+        let mut all = self.due.values_mut().iter_mut().flatten();
+        let (db, records) =
+            all.find(|(_, records)| records.by_time.first().is_some_and(|(at, _)| *at <= now))?;
+        let (at, name) = records.by_time.pop_first()?;
+        records.by_key.remove(&name);
+        Some((at, *db, name))
     }
 }
 
 impl Shard {
-    /// Records the expiry of a key that a client has written.
+    /// Updates the record of a key that was written.
     #[inline]
     pub(super) fn note_own_expiry(&mut self, db: DbIndex, key: Key<'_>) {
-        if self.own_expiries.is_kept && self.tracking.is_of_client() {
-            let expiry = self.database(db).get(key).and_then(|entry| entry.expiry());
-            let due = expiry.map(|at| (at, db, key.bytes().into()));
-            self.own_expiries.due.at_slot(key.slot()).extend(due);
+        if self.own_expiries.is_kept
+            && (self.tracking.is_of_client() || !self.own_expiries.due.values().is_empty())
+        {
+            self.update_own_expiry(db, key);
+        }
+    }
+
+    #[cold]
+    fn update_own_expiry(&mut self, db: DbIndex, key: Key<'_>) {
+        let recorded = self.own_expiries.get(db, key);
+        let expiry = self.database(db).get(key).and_then(|entry| entry.expiry());
+        let own = expiry.filter(|_| self.tracking.is_of_client() || expiry == recorded);
+        if own != recorded {
+            if let Some(record) = &mut self.undo {
+                record.push(db, key, Former::OwnExpiry(recorded));
+            }
+            self.own_expiries.set(db, key, own);
         }
     }
 
@@ -86,8 +149,9 @@ impl Shard {
             }
         }
         seen -= kept.len();
-        for due in kept {
-            self.own_expiries.due.at_key(&due.2).insert(due);
+        for (at, db, bytes) in kept {
+            self.own_expiries
+                .set(db, Key::new(&bytes, self.seed), Some(at));
         }
         seen
     }

@@ -125,7 +125,7 @@ impl UndoRecord {
         start..self.bytes.len()
     }
 
-    /// Adds a step. Invariant: the entry of `key` is not saved whole.
+    /// Adds a step. Invariant: if it restores a part of the entry of `key`, that is not saved whole.
     pub(super) fn push(&mut self, db: DbIndex, key: Key<'_>, former: Former) {
         if let Some(pinned) = &mut self.pinned
             && !matches!(former, Former::Access(_))

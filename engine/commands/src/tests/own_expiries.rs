@@ -1,22 +1,30 @@
 //! The keys that a replica expires itself.
 
-use crate::driver::{NOW, run_at, run_for, shard};
+use crate::driver::{LATER, NOW, run_at, run_for, shard};
 use engine::resp::reply::Protocol;
-use engine::shard::Shard;
 use engine::shard::context::Caller;
 use engine::shard::tracking::Origin;
+use engine::shard::{DbIndex, Shard};
 use engine::time::UnixMillis;
 
-#[test]
-fn a_replica_deletes_only_expired_keys_of_its_own_clients() {
-    let client = Caller::default().from_connection(Origin {
+fn client() -> Caller {
+    Caller::default().from_connection(Origin {
         core: 0,
         connection: 1,
-    });
-    let later = |millis: i64| UnixMillis(NOW.0 + millis);
+    })
+}
+
+fn replica() -> Shard {
     let mut shard = shard();
     shard.keep_expired_until = UnixMillis(i64::MAX);
     shard.own_expiries.keep(true);
+    shard
+}
+
+#[test]
+fn a_replica_deletes_only_expired_keys_of_its_own_clients() {
+    let (mut shard, client) = (replica(), client());
+    let later = |millis: i64| UnixMillis(NOW.0 + millis);
     run_for(&mut shard, Caller::applying(), "SET theirs 1 PX 10");
     run_for(&mut shard, client, "SET own 1 PX 10");
     run_for(&mut shard, client, "SET longer 1 PX 10");
@@ -28,4 +36,19 @@ fn a_replica_deletes_only_expired_keys_of_its_own_clients() {
     assert_eq!(ask(&mut shard, 20, "EXISTS longer theirs"), ":1");
     shard.expire_some(later(200), 10);
     assert_eq!(ask(&mut shard, 200, "DBSIZE"), ":1");
+}
+
+#[test]
+fn a_key_still_expires_after_a_rollback_and_a_swap() {
+    for line in ["PEXPIRE k 99999", "PERSIST k", "DEL k"] {
+        let mut shard = replica();
+        run_for(&mut shard, client(), "SET k 1 PX 10");
+        shard.begin_recording(None);
+        run_for(&mut shard, client(), line);
+        let record = shard.end_recording().unwrap();
+        shard.roll_back(record);
+        shard.swap(DbIndex(0), DbIndex(1), NOW);
+        shard.expire_some(LATER, 10);
+        assert_eq!(shard.stats.expired, 1, "{line}");
+    }
 }

@@ -37,6 +37,8 @@ pub(in crate::shard) enum Former {
     Cold(Cold, Option<UnixMillis>, u32),
     /// The expiry of the key.
     Expiry(Option<UnixMillis>),
+    /// The time at which this replica deletes the key itself.
+    OwnExpiry(Option<UnixMillis>),
     /// The access bits of the key.
     Access(u32),
     /// The length of a string, and its bytes from an offset on.
@@ -95,6 +97,7 @@ impl Former {
             }
             Former::Cold(cold, expiry, access) => database.put_cold(key, cold, expiry, access),
             Former::Expiry(expiry) => drop(database.set_expiry(key, expiry)),
+            Former::OwnExpiry(expiry) => shard.own_expiries.set(db, key, expiry),
             Former::Access(bits) => {
                 if let Some(mut entry) = database.get_to_touch(key) {
                     entry.set_access(bits);
