@@ -1,6 +1,7 @@
 //! The keys that a replica expires itself.
 
 use crate::driver::{LATER, NOW, run_at, run_for, shard};
+use engine::random::Random;
 use engine::resp::reply::Protocol;
 use engine::shard::context::Caller;
 use engine::shard::tracking::Origin;
@@ -50,5 +51,34 @@ fn a_key_still_expires_after_a_rollback_and_a_swap() {
         shard.swap(DbIndex(0), DbIndex(1), NOW);
         shard.expire_some(LATER, 10);
         assert_eq!(shard.stats.expired, 1, "{line}");
+    }
+}
+
+#[test]
+fn random_writes_leave_one_record_for_each_expiring_key() {
+    let own = [
+        "SET @ 1 EX #",
+        "EXPIRE @ #",
+        "GETEX @ EX #",
+        "RENAME @ 0",
+        "RPUSH @ 1",
+    ];
+    let of_both = ["SET @ 1", "INCR @", "DEL @", "PERSIST @", "LPOP @"];
+    let (mut shard, mut random) = (replica(), Random::new(1));
+    for round in 1..2000 {
+        let (caller, patterns) = match random.below(4) {
+            0 => (Caller::applying(), of_both),
+            1 => (client(), of_both),
+            _ => (client(), own),
+        };
+        let line = patterns[random.below(5) as usize]
+            .replace('@', &random.below(8).to_string())
+            .replace('#', &round.to_string());
+        run_for(&mut shard, caller, &line);
+        if round % 100 == 0 {
+            shard.flush_all(NOW);
+        }
+        let expiring = shard.database(DbIndex(0)).expiring_len();
+        assert_eq!(shard.own_expiries.count(), expiring, "{round}: {line}");
     }
 }
