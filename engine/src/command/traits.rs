@@ -47,7 +47,7 @@ bitflags::bitflags! {
         const AUDITED = 1 << 19;
         /// `audit-log` leaves it out, as servers or libraries send it all the time.
         const ROUTINE = 1 << 20;
-        /// Copies many elements from the first of its keys that exists, and ignores what is gathered from later keys.
+        /// Copies elements from the first of its keys that exists, and ignores what is gathered from later keys.
         const TAKES_FIRST_KEY = 1 << 22;
     }
 }

@@ -30,7 +30,7 @@ const ARGUMENTS: &[Argument] = &[
 
 const fn row(head: Head, summary: &'static str, waits: &'static Waits) -> Command {
     Command {
-        head,
+        head: head.with(Traits::TAKES_FIRST_KEY),
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::BLOCKING),
         keys: KEYS,

@@ -28,7 +28,7 @@ const COUNT_AT: usize = 2;
 
 const fn row(head: Head, summary: &'static str, waits: &'static Waits) -> Command {
     Command {
-        head,
+        head: head.with(Traits::TAKES_FIRST_KEY),
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::FAST).union(Flags::BLOCKING),
         keys: KEYS,
