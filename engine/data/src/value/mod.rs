@@ -40,12 +40,21 @@ pub enum NewValue<'a> {
 /// Maximum number of elements of a collection that is freed or copied at once. Larger ones are freed in steps, and
 /// moved instead of copied where possible.
 const SMALL: usize = 64;
+/// The same for the bytes of sets and sorted sets, which every combination borrows.
+const SMALL_BYTES: usize = 64 << 10;
 
 impl ValueRef<'_> {
     /// True if freeing or copying the value takes noticeable time.
     #[inline]
     pub fn is_large(&self) -> bool {
-        self.elements() > SMALL
+        match self.elements() {
+            0 => false,
+            1..=SMALL => {
+                matches!(self, ValueRef::Set(_) | ValueRef::SortedSet(_))
+                    && self.collection_bytes() > SMALL_BYTES
+            }
+            _ => true,
+        }
     }
 }
 
