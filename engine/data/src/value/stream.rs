@@ -299,12 +299,6 @@ impl Stream {
             .any(|group| group.last_delivered < id || group.pending().get(id).is_some())
     }
 
-    fn resize_groups(&mut self, resize: impl FnOnce(&mut Vec<Group>)) {
-        let mut groups = std::mem::take(&mut self.groups).into_vec();
-        resize(&mut groups);
-        self.groups = groups.into_iter().collect();
-    }
-
     /// Adds a group. Returns false if the name is taken.
     pub fn add_group(&mut self, group: Group) -> bool {
         self.note_group(group.name());
@@ -352,7 +346,9 @@ impl Collection for Stream {
 
     fn release_some(&mut self, elements: usize) -> bool {
         self.end_past_read();
-        self.resize_groups(|groups| drop(groups.pop()));
+        if let Some(last) = self.groups.len().checked_sub(1) {
+            self.groups.remove(last);
+        }
         let nodes = elements.div_ceil(64);
         self.nodes.release_some(nodes) && self.groups.is_empty()
     }
