@@ -29,7 +29,10 @@ pub fn union<'a>(sets: &[&'a Set]) -> Vec<Element<'a>> {
     if sets.iter().all(|set| set.is_intset()) {
         return union_of_integers(sets);
     }
-    let mut seen = HashSet::with_capacity(sets.iter().map(|set| set.len()).sum());
+    // The sets may overlap, so their sum can be far more than the result.
+    let lens = sets.iter().map(|set| set.len());
+    let largest = lens.clone().max().unwrap_or(0);
+    let mut seen = HashSet::with_capacity(lens.sum::<usize>().min((2 * largest).max(1 << 14)));
     sets.iter()
         .flat_map(|set| set.iter())
         .filter(|member| seen.insert(member.normalized()))
