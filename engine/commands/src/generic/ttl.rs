@@ -93,7 +93,7 @@ fn left(at: UnixMillis, now: UnixMillis) -> i64 {
 
 /// Milliseconds as seconds, rounded to the nearest.
 fn seconds(millis: i64) -> i64 {
-    millis.saturating_add(500) / 1000
+    millis / 1000 + i64::from(millis % 1000 >= 500)
 }
 
 fn answer(
@@ -137,7 +137,9 @@ mod tests {
         run(&mut shard, "SET a 1 PX 2499");
         run(&mut shard, "SET b 1 PX 2500");
         run(&mut shard, "SET c 1");
+        run(&mut shard, "SET last 1 PXAT 9223372036854775807");
         for (command, reply) in [
+            ("EXPIRETIME last", ":9223372036854776"),
             ("TTL a", ":2"),
             ("TTL b", ":3"),
             ("PTTL a", ":2499"),
