@@ -595,6 +595,7 @@ fn expired_fields_are_hidden_before_they_are_deleted() {
     run(&mut shard, "HSET h stays 1");
     assert_eq!(run_later(&mut shard, "HLEN h"), ":1");
     assert_eq!(shard.stats.expired_fields, 1000);
+    assert!(shard.ends_turn());
     assert_eq!(run_later(&mut shard, "HKEYS h"), "*1 $5 stays");
     assert_eq!(shard.expire_some(LATER, 10_000), 500);
 }
