@@ -95,11 +95,6 @@ impl<T: Allocated> Summed<T> {
         self.parts = parts.into();
         removed
     }
-
-    /// Returns the parts.
-    pub fn into_vec(self) -> Vec<T> {
-        self.parts.into_vec()
-    }
 }
 
 impl<T: Allocated> Allocated for Summed<T> {
