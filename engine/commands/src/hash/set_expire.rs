@@ -24,11 +24,11 @@ use engine::value::hash::{Hash, NewExpiry};
 
 pub(super) const HSETEX: Command = Command {
     head: Head::write("hsetex", Needs::Value, Route::ByKey)
-        .with(Traits::TIMED)
         .effect(WriteEffect::in_place(Some(|args, _| {
             Options::parse(args, UnixMillis::default()).map(drop)
         })))
-        .requires(Requires::ForOptions(release_of_options)),
+        .requires(Requires::ForOptions(release_of_options))
+        .with(Traits::TIMED),
     arity: Arity::AtLeast(6),
     docs: Docs::new(
         "hash",

@@ -26,10 +26,10 @@ const OVERFLOW: CommandError = CommandError::new("ERR applied increment would ov
 
 pub(super) const INCREX: Command = Command {
     head: Head::write("increx", Needs::Value, Route::ByKey)
-        .with(Traits::TIMED_BY_OPTIONS)
         .effect(WriteEffect::by_copy(Some(|args, _| {
             Options::parse(args).map(drop)
-        }))),
+        })))
+        .with(Traits::TIMED_BY_OPTIONS),
     arity: Arity::AtLeast(2),
     docs: Docs::new(
         "string",

@@ -212,8 +212,8 @@ fn log_with_expiry(
 
 pub(super) const SETNX: Command = Command {
     head: Head::write("setnx", Needs::Outline, Route::ByKey)
-        .with(Traits::TIMED)
-        .effect(WriteEffect::by_copy(None)),
+        .effect(WriteEffect::by_copy(None))
+        .with(Traits::TIMED),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::at(1, KeyFlags::OW.union(KeyFlags::INSERT))],
     docs: Docs::new(
@@ -306,8 +306,8 @@ fn store_for(
 
 pub(super) const GETSET: Command = Command {
     head: Head::write("getset", Needs::Value, Route::ByKey)
-        .with(Traits::TIMED)
-        .effect(WriteEffect::by_copy(None)),
+        .effect(WriteEffect::by_copy(None))
+        .with(Traits::TIMED),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::at(1, KeyFlags::RW_ACCESS_UPDATE)],
     docs: Docs::new(
