@@ -45,6 +45,8 @@ data:
     # its replicas. The scripts keep no state, so each can be repeated after an interruption at any point.
     set -uo pipefail
     shopt -s lastpipe
+    # Process 1 of a container gets only the signals that it handles.
+    trap 'exit 143' TERM
     tls=()
     [ ! -e /tls/ca.crt ] || tls=(--tls --cacert /tls/ca.crt)
     [ -z "${NEEDS_CERTIFICATE:-}" ] || tls+=(--cert /tls/tls.crt --key /tls/tls.key)
@@ -66,6 +68,9 @@ data:
     ask() { cli "$NAME-$1.$DOMAIN" "${@:2}"; }
     ask_sentinel() { ask "$1" -p 26379 sentinel "$2" "$GROUP"; }
     fail() { echo "$*" >&2; exit 1; }
+    
+    # interruptible COMMAND..: bash would delay its trap until a command in the foreground has ended.
+    interruptible() { "$@" & wait $!; }
     
     # await WHAT COMMAND..
     await() {
@@ -361,7 +366,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: a67d27eabe544d74520856b70281499c2cc52c508f77c6348e4bc3045b142d84
+        darter/files: 24c5f05670709ebd7b05e2064816d982fb259aa32852edfe8dcc8ff9bcefd371
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -513,6 +518,8 @@ spec:
               # its replicas. The scripts keep no state, so each can be repeated after an interruption at any point.
               set -uo pipefail
               shopt -s lastpipe
+              # Process 1 of a container gets only the signals that it handles.
+              trap 'exit 143' TERM
               tls=()
               [ ! -e /tls/ca.crt ] || tls=(--tls --cacert /tls/ca.crt)
               [ -z "${NEEDS_CERTIFICATE:-}" ] || tls+=(--cert /tls/tls.crt --key /tls/tls.key)
@@ -534,6 +541,9 @@ spec:
               ask() { cli "$NAME-$1.$DOMAIN" "${@:2}"; }
               ask_sentinel() { ask "$1" -p 26379 sentinel "$2" "$GROUP"; }
               fail() { echo "$*" >&2; exit 1; }
+              
+              # interruptible COMMAND..: bash would delay its trap until a command in the foreground has ended.
+              interruptible() { "$@" & wait $!; }
               
               # await WHAT COMMAND..
               await() {
@@ -597,7 +607,7 @@ spec:
               await "the cluster serves with exactly $PODS nodes" is_cluster_whole
               # Only moves by hand can leave slots open.
               [[ $(manage check) != *"slots are open"* ]] || manage fix --cluster-yes || exit
-              exec darter cluster rebalance "$NAME-0.$DOMAIN:6379" "${tls[@]}"
+              interruptible darter cluster rebalance "$NAME-0.$DOMAIN:6379" "${tls[@]}"
             - settle
           resources:
             requests: {cpu: 100m, memory: 64Mi}

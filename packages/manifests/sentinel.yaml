@@ -46,6 +46,8 @@ data:
     # its replicas. The scripts keep no state, so each can be repeated after an interruption at any point.
     set -uo pipefail
     shopt -s lastpipe
+    # Process 1 of a container gets only the signals that it handles.
+    trap 'exit 143' TERM
     tls=()
     [ ! -e /tls/ca.crt ] || tls=(--tls --cacert /tls/ca.crt)
     [ -z "${NEEDS_CERTIFICATE:-}" ] || tls+=(--cert /tls/tls.crt --key /tls/tls.key)
@@ -67,6 +69,9 @@ data:
     ask() { cli "$NAME-$1.$DOMAIN" "${@:2}"; }
     ask_sentinel() { ask "$1" -p 26379 sentinel "$2" "$GROUP"; }
     fail() { echo "$*" >&2; exit 1; }
+    
+    # interruptible COMMAND..: bash would delay its trap until a command in the foreground has ended.
+    interruptible() { "$@" & wait $!; }
     
     # await WHAT COMMAND..
     await() {
@@ -287,7 +292,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: c7583004ce05cfcc97f5b2371164c3525db4d429164f750b47045bdd78a6aee5
+        darter/files: e8f0142f06b8b23e39e1d7d1f231d856e1fff7a374c2713b5e634be8b1666721
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

@@ -22,6 +22,8 @@ data:
     # its replicas. The scripts keep no state, so each can be repeated after an interruption at any point.
     set -uo pipefail
     shopt -s lastpipe
+    # Process 1 of a container gets only the signals that it handles.
+    trap 'exit 143' TERM
     tls=()
     [ ! -e /tls/ca.crt ] || tls=(--tls --cacert /tls/ca.crt)
     [ -z "${NEEDS_CERTIFICATE:-}" ] || tls+=(--cert /tls/tls.crt --key /tls/tls.key)
@@ -43,6 +45,9 @@ data:
     ask() { cli "$NAME-$1.$DOMAIN" "${@:2}"; }
     ask_sentinel() { ask "$1" -p 26379 sentinel "$2" "$GROUP"; }
     fail() { echo "$*" >&2; exit 1; }
+    
+    # interruptible COMMAND..: bash would delay its trap until a command in the foreground has ended.
+    interruptible() { "$@" & wait $!; }
     
     # await WHAT COMMAND..
     await() {
@@ -195,7 +200,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 44eb1a3f904b7e2aed9fb932aec93526999c6ce39847e82f026481469574d0c1
+        darter/files: 191bcff32d057ff8564e51b477f4cf9bf5bddbc19700ea765fc87ba611c12e0a
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
