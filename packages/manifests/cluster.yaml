@@ -77,6 +77,16 @@ data:
         echo "Waiting until $1"
         until "${@:2}"; do sleep 1; log_in; done
     }
+    # require WHAT COMMAND..: like await, but gives up after `patience` seconds.
+    require() {
+        deadline=$((SECONDS + ${patience:?}))
+        await "$1" in_time "${@:2}"
+    }
+    in_time() {
+        "$@" && return
+        ((SECONDS < deadline)) || fail "Giving up. $NAME-0 answers PING with: $(ask 0 ping)"
+        return 1
+    }
     # on_all COMMAND..: succeeds if the command does with the number of each pod.
     on_all() {
         local pod
@@ -96,8 +106,8 @@ data:
         lines=$(ask "$1" cluster nodes) && [[ $(grep ' myself,' <<<"$lines") == *",$NAME-$1.$DOMAIN"* ]] && echo "$lines"
     }
     serves() { [[ $(ask "$1" cluster info) == *cluster_state:ok* ]]; }
-    # The number of the pod whose name is in a text.
-    number_in() { [[ $1 =~ $NAME-([0-9]+)\. ]] && echo "${BASH_REMATCH[1]}"; }
+    # The number of this release's pod in each line of a text that names one. Servers outside the release may have similar names.
+    number_in() { grep -ioP "(^|,)\Q$NAME-\E\K\d+(?=\Q.$DOMAIN\E)" <<<"$1"; }
     # The pod that the Sentinels name as the primary.
     group_primary() { number_in "$(from_any ask_sentinel get-master-addr-by-name)"; }
     log_in
@@ -366,7 +376,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 24c5f05670709ebd7b05e2064816d982fb259aa32852edfe8dcc8ff9bcefd371
+        darter/files: c36e359636982f29a7308e318039c4a5f959e4ed8a56b4d7c463331610db71bb
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -550,6 +560,16 @@ spec:
                   echo "Waiting until $1"
                   until "${@:2}"; do sleep 1; log_in; done
               }
+              # require WHAT COMMAND..: like await, but gives up after `patience` seconds.
+              require() {
+                  deadline=$((SECONDS + ${patience:?}))
+                  await "$1" in_time "${@:2}"
+              }
+              in_time() {
+                  "$@" && return
+                  ((SECONDS < deadline)) || fail "Giving up. $NAME-0 answers PING with: $(ask 0 ping)"
+                  return 1
+              }
               # on_all COMMAND..: succeeds if the command does with the number of each pod.
               on_all() {
                   local pod
@@ -569,13 +589,16 @@ spec:
                   lines=$(ask "$1" cluster nodes) && [[ $(grep ' myself,' <<<"$lines") == *",$NAME-$1.$DOMAIN"* ]] && echo "$lines"
               }
               serves() { [[ $(ask "$1" cluster info) == *cluster_state:ok* ]]; }
-              # The number of the pod whose name is in a text.
-              number_in() { [[ $1 =~ $NAME-([0-9]+)\. ]] && echo "${BASH_REMATCH[1]}"; }
+              # The number of this release's pod in each line of a text that names one. Servers outside the release may have similar names.
+              number_in() { grep -ioP "(^|,)\Q$NAME-\E\K\d+(?=\Q.$DOMAIN\E)" <<<"$1"; }
               # The pod that the Sentinels name as the primary.
               group_primary() { number_in "$(from_any ask_sentinel get-master-addr-by-name)"; }
               log_in
               
               # After an installation, an upgrade or a rollback: makes all pods forget the removed ones, and spreads the slots evenly.
+              # Servers and Sentinels outside the release may take part, too.
+              patience=900
+              
               knows_only_its_nodes() {
                   local lines id address slots link
                   lines=$(nodes "$1") || return
@@ -583,6 +606,7 @@ spec:
                       # The volume of a pod that was removed for a time may list nodes that are long gone.
                       [[ $link$slots != disconnected || $current == *$id* ]] || ask "$1" cluster forget "$id"
                   done <<<"$lines"
+                  lines=$(grep -F ".$DOMAIN" <<<"$lines")
                   # A replica that still counts as an empty primary would get slots.
                   (($(wc -l <<<"$lines") == PODS && $(grep -c '[ ,]slave[ ,]' <<<"$lines") == PODS - PODS / SHARD_SIZE)) && [[ $lines != *fail[?\ ,]* ]]
               }
@@ -590,21 +614,38 @@ spec:
               is_cluster_whole() { current=$(on_all id_of) && on_all knows_only_its_nodes && on_all serves; }
               manage() { /usr/bin/redis-cli "${tls[@]}" --cluster "$1" "$NAME-0.$DOMAIN:6379" "${@:2}"; }
               
+              # field NAME: its values in a reply of a Sentinel.
+              field() { sed -n "/^$1\$/{n;p}"; }
+              
               # Sentinels that are gone would count against each majority. One Sentinel at a time learns its group anew.
               knows_only_its_group() {
-                  local kind known
-                  for kind in sentinels replicas; do
-                      known=$(ask_sentinel "$1" $kind | grep -cx flags)
-                      ((known < PODS)) || { ask_sentinel "$1" reset; sleep 3; }
-                      ((known == PODS - 1)) || return
+                  local servers sentinels hosts known
+                  servers=$(ask_sentinel "$1" master && ask_sentinel "$1" replicas) && sentinels=$(ask_sentinel "$1" sentinels) || return
+                  # A former pod may be known by its address only. An outside server that this Sentinel can't reach returns after each reset.
+                  if [ -z "${was_reset[$1]:-}" ] && field '\(ip\|flags\)' <<<"$servers"$'\n'"$sentinels" | paste - - | grep -ivF ".$DOMAIN" | grep -q s_down; then
+                      reset_sentinel "$1"
+                      return 1
+                  fi
+                  for hosts in "$(field ip <<<"$sentinels"; echo "$NAME-$1.$DOMAIN")" "$(field ip <<<"$servers")"; do
+                      known=$(number_in "$hosts" | sort -n)
+                      [ "$known" != "$(seq 0 $((PODS - 1)))" ] || continue
+                      if [[ -n $(uniq -d <<<"$known") || $(tail -n 1 <<<"$known") -ge PODS ]]; then reset_sentinel "$1"; fi
+                      return 1
                   done
               }
+              reset_sentinel() { ask_sentinel "$1" reset && was_reset[$1]=yes && sleep 3; }
               
               if [ "$ARCHITECTURE" = sentinel ]; then
-                  await "each Sentinel knows exactly $PODS pods" on_all knows_only_its_group
+                  require "each Sentinel knows exactly $PODS pods" on_all knows_only_its_group
                   exit
               fi
-              await "the cluster serves with exactly $PODS nodes" is_cluster_whole
+              require "the cluster serves with exactly $PODS nodes" is_cluster_whole
+              primaries=$(nodes 0 | grep '[ ,]master[ ,]') || exit
+              if grep -vF ".$DOMAIN" <<<"$primaries"; then
+                  echo "These primaries are outside the release, so no slots are moved"
+                  [[ $(awk 'NF == 8' <<<"$primaries") != *".$DOMAIN"* ]] || fail "A primary of the release has no slots: move some to it"
+                  exit
+              fi
               # Only moves by hand can leave slots open.
               [[ $(manage check) != *"slots are open"* ]] || manage fix --cluster-yes || exit
               interruptible darter cluster rebalance "$NAME-0.$DOMAIN:6379" "${tls[@]}"

@@ -54,6 +54,16 @@ data:
         echo "Waiting until $1"
         until "${@:2}"; do sleep 1; log_in; done
     }
+    # require WHAT COMMAND..: like await, but gives up after `patience` seconds.
+    require() {
+        deadline=$((SECONDS + ${patience:?}))
+        await "$1" in_time "${@:2}"
+    }
+    in_time() {
+        "$@" && return
+        ((SECONDS < deadline)) || fail "Giving up. $NAME-0 answers PING with: $(ask 0 ping)"
+        return 1
+    }
     # on_all COMMAND..: succeeds if the command does with the number of each pod.
     on_all() {
         local pod
@@ -73,8 +83,8 @@ data:
         lines=$(ask "$1" cluster nodes) && [[ $(grep ' myself,' <<<"$lines") == *",$NAME-$1.$DOMAIN"* ]] && echo "$lines"
     }
     serves() { [[ $(ask "$1" cluster info) == *cluster_state:ok* ]]; }
-    # The number of the pod whose name is in a text.
-    number_in() { [[ $1 =~ $NAME-([0-9]+)\. ]] && echo "${BASH_REMATCH[1]}"; }
+    # The number of this release's pod in each line of a text that names one. Servers outside the release may have similar names.
+    number_in() { grep -ioP "(^|,)\Q$NAME-\E\K\d+(?=\Q.$DOMAIN\E)" <<<"$1"; }
     # The pod that the Sentinels name as the primary.
     group_primary() { number_in "$(from_any ask_sentinel get-master-addr-by-name)"; }
     log_in
@@ -200,7 +210,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 191bcff32d057ff8564e51b477f4cf9bf5bddbc19700ea765fc87ba611c12e0a
+        darter/files: efe883f019d7c17ae303d3ef95378d14c6618a26918f237af536bc485cd43087
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
