@@ -67,6 +67,8 @@ data:
     # ask POD COMMAND..
     ask() { cli "$NAME-$1.$DOMAIN" "${@:2}"; }
     ask_sentinel() { ask "$1" -p 26379 sentinel "$2" "$GROUP"; }
+    # field PATTERN: the values of these fields in a reply.
+    field() { sed -n "/^$1\$/{n;p}"; }
     fail() { echo "$*" >&2; exit 1; }
     
     # interruptible COMMAND..: bash would delay its trap until a command in the foreground has ended.
@@ -106,6 +108,9 @@ data:
         lines=$(ask "$1" cluster nodes) && [[ $(grep ' myself,' <<<"$lines") == *",$NAME-$1.$DOMAIN"* ]] && echo "$lines"
     }
     serves() { [[ $(ask "$1" cluster info) == *cluster_state:ok* ]]; }
+    # slot_moves POD: the name and state of each recent move, one in a line.
+    slot_moves() { ask "$1" cluster getslotmigrations | field '\(name\|state\)' | paste - -; }
+    is_idle() { [ "$(slot_moves "$1" | grep -cvE '(success|failed|cancelled)$')" = 0 ]; }
     # The number of this release's pod in each line of a text that names one. Servers outside the release may have similar names.
     number_in() { grep -ioP "(^|,)\Q$NAME-\E\K\d+(?=\Q.$DOMAIN\E)" <<<"$1"; }
     # The pod that the Sentinels name as the primary.
@@ -376,7 +381,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: c36e359636982f29a7308e318039c4a5f959e4ed8a56b4d7c463331610db71bb
+        darter/files: cb3f5794bd8c21445743a97678f90694d01b0311a52070e337a259ad053071ff
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -550,6 +555,8 @@ spec:
               # ask POD COMMAND..
               ask() { cli "$NAME-$1.$DOMAIN" "${@:2}"; }
               ask_sentinel() { ask "$1" -p 26379 sentinel "$2" "$GROUP"; }
+              # field PATTERN: the values of these fields in a reply.
+              field() { sed -n "/^$1\$/{n;p}"; }
               fail() { echo "$*" >&2; exit 1; }
               
               # interruptible COMMAND..: bash would delay its trap until a command in the foreground has ended.
@@ -589,6 +596,9 @@ spec:
                   lines=$(ask "$1" cluster nodes) && [[ $(grep ' myself,' <<<"$lines") == *",$NAME-$1.$DOMAIN"* ]] && echo "$lines"
               }
               serves() { [[ $(ask "$1" cluster info) == *cluster_state:ok* ]]; }
+              # slot_moves POD: the name and state of each recent move, one in a line.
+              slot_moves() { ask "$1" cluster getslotmigrations | field '\(name\|state\)' | paste - -; }
+              is_idle() { [ "$(slot_moves "$1" | grep -cvE '(success|failed|cancelled)$')" = 0 ]; }
               # The number of this release's pod in each line of a text that names one. Servers outside the release may have similar names.
               number_in() { grep -ioP "(^|,)\Q$NAME-\E\K\d+(?=\Q.$DOMAIN\E)" <<<"$1"; }
               # The pod that the Sentinels name as the primary.
@@ -611,11 +621,8 @@ spec:
                   (($(wc -l <<<"$lines") == PODS && $(grep -c '[ ,]slave[ ,]' <<<"$lines") == PODS - PODS / SHARD_SIZE)) && [[ $lines != *fail[?\ ,]* ]]
               }
               id_of() { nodes "$1" | grep ' myself,' | cut -d ' ' -f 1; }
-              is_cluster_whole() { current=$(on_all id_of) && on_all knows_only_its_nodes && on_all serves; }
+              is_cluster_whole() { current=$(on_all id_of) && on_all knows_only_its_nodes && on_all serves && on_all is_idle; }
               manage() { /usr/bin/redis-cli "${tls[@]}" --cluster "$1" "$NAME-0.$DOMAIN:6379" "${@:2}"; }
-              
-              # field NAME: its values in a reply of a Sentinel.
-              field() { sed -n "/^$1\$/{n;p}"; }
               
               # Sentinels that are gone would count against each majority. One Sentinel at a time learns its group anew.
               knows_only_its_group() {

@@ -68,6 +68,8 @@ data:
     # ask POD COMMAND..
     ask() { cli "$NAME-$1.$DOMAIN" "${@:2}"; }
     ask_sentinel() { ask "$1" -p 26379 sentinel "$2" "$GROUP"; }
+    # field PATTERN: the values of these fields in a reply.
+    field() { sed -n "/^$1\$/{n;p}"; }
     fail() { echo "$*" >&2; exit 1; }
     
     # interruptible COMMAND..: bash would delay its trap until a command in the foreground has ended.
@@ -107,6 +109,9 @@ data:
         lines=$(ask "$1" cluster nodes) && [[ $(grep ' myself,' <<<"$lines") == *",$NAME-$1.$DOMAIN"* ]] && echo "$lines"
     }
     serves() { [[ $(ask "$1" cluster info) == *cluster_state:ok* ]]; }
+    # slot_moves POD: the name and state of each recent move, one in a line.
+    slot_moves() { ask "$1" cluster getslotmigrations | field '\(name\|state\)' | paste - -; }
+    is_idle() { [ "$(slot_moves "$1" | grep -cvE '(success|failed|cancelled)$')" = 0 ]; }
     # The number of this release's pod in each line of a text that names one. Servers outside the release may have similar names.
     number_in() { grep -ioP "(^|,)\Q$NAME-\E\K\d+(?=\Q.$DOMAIN\E)" <<<"$1"; }
     # The pod that the Sentinels name as the primary.
@@ -302,7 +307,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: e9e168706557bc7255e0539611be8c7ee8fb1b448bda5dea40fe37bb295965fa
+        darter/files: 66bfd834451c8a9eb806ead362bee58b63cd27ac1dcc91701605d035a16d3861
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

@@ -44,6 +44,8 @@ data:
     # ask POD COMMAND..
     ask() { cli "$NAME-$1.$DOMAIN" "${@:2}"; }
     ask_sentinel() { ask "$1" -p 26379 sentinel "$2" "$GROUP"; }
+    # field PATTERN: the values of these fields in a reply.
+    field() { sed -n "/^$1\$/{n;p}"; }
     fail() { echo "$*" >&2; exit 1; }
     
     # interruptible COMMAND..: bash would delay its trap until a command in the foreground has ended.
@@ -83,6 +85,9 @@ data:
         lines=$(ask "$1" cluster nodes) && [[ $(grep ' myself,' <<<"$lines") == *",$NAME-$1.$DOMAIN"* ]] && echo "$lines"
     }
     serves() { [[ $(ask "$1" cluster info) == *cluster_state:ok* ]]; }
+    # slot_moves POD: the name and state of each recent move, one in a line.
+    slot_moves() { ask "$1" cluster getslotmigrations | field '\(name\|state\)' | paste - -; }
+    is_idle() { [ "$(slot_moves "$1" | grep -cvE '(success|failed|cancelled)$')" = 0 ]; }
     # The number of this release's pod in each line of a text that names one. Servers outside the release may have similar names.
     number_in() { grep -ioP "(^|,)\Q$NAME-\E\K\d+(?=\Q.$DOMAIN\E)" <<<"$1"; }
     # The pod that the Sentinels name as the primary.
@@ -210,7 +215,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: efe883f019d7c17ae303d3ef95378d14c6618a26918f237af536bc485cd43087
+        darter/files: 27597cd2e4029b383b16a49c7c14a4348a8d7dcd85f64e730279c3f3e2824215
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
