@@ -103,19 +103,25 @@ data:
     [ ! -d /tls ] || [ -e /tls/ca.crt ] || [ "$ARCHITECTURE${NEEDS_CERTIFICATE:-}" = single ] ||
         fail "The TLS Secret needs ca.crt, to check the certificates of other pods and of clients"
     word=$(quoted "$password")
+    default_user="^\s*[Uu][Ss][Ee][Rr]\s+[\"']?default[\"']?(\s|\$)"
     
+    # access FILE..: takes the files in which the operator may have declared users.
     access() {
         if [ -n "$password" ]; then echo "requirepass $word"; else echo "protected-mode no"; fi
-        [ -z "$second" ] || echo "user default on $(quoted ">$password") $(quoted ">$second") ~* &* +@all"
+        if [ -n "$second" ] && grep -Eqs "$default_user" "$@"; then
+            echo "The second password applies only if your line for the user default has it, in: $*" >&2
+        elif [ -n "$second" ]; then
+            echo "user default on $(quoted ">$password") $(quoted ">$second") ~* &* +@all"
+        fi
         [ ! -e /tls/ca.crt ] || printf '%s\n' "tls-ca-cert-file /tls/ca.crt" "tls-replication yes"
     }
     {
-        access
+        access /acl/users.acl /etc/darter/server.conf
         [ -z "$password" ] || echo "masterauth $word"
         [ ! -d /acl ] || echo "include /acl/users.acl"
     } >/run/darter/server.conf
     [ "$ARCHITECTURE" != sentinel ] || {
-        access
+        access /acl/sentinel.acl
         printf '%s\n' "sentinel announce-ip $POD.$DOMAIN" "sentinel monitor $GROUP $NAME-0.$DOMAIN 6379 $QUORUM"
         [ -z "$password" ] || printf '%s\n' "sentinel auth-pass $GROUP $word" "sentinel sentinel-pass $word"
         [ ! -e /acl/sentinel.acl ] || echo "include /acl/sentinel.acl"
@@ -131,7 +137,7 @@ data:
     if [ -n "$password" ]; then
         export DARTER_PASSWORD_REQUIRED_BY=auth.enabled
         # The server checks only its own users. A Sentinel may answer some commands for everyone, but with all of them it reveals the password.
-        if [ "$ARCHITECTURE" = sentinel ] && grep -Eis '^\s*user\s+"?default"?\s' /acl/sentinel.acl | grep -iw on | grep -iw nopass |
+        if [ "$ARCHITECTURE" = sentinel ] && grep -Es "$default_user" /acl/sentinel.acl | grep -iw on | grep -iw nopass |
             grep -Eiq '\s(\+@all|allcommands)(\s+[^-[:space:]]\S*)*\s*$'; then
             fail "auth.enabled asks for a password, but sentinel.acl gives the user default all commands with nopass. Remove that line"
         fi
@@ -215,7 +221,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 27597cd2e4029b383b16a49c7c14a4348a8d7dcd85f64e730279c3f3e2824215
+        darter/files: 62fa29989e44dcca6cd91a257f43725349688cb9768337a9431cb107a167f20d
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

@@ -153,3 +153,11 @@ class Others(unittest.TestCase):
                 helm install x packages/chart --wait --set fullnameOverride=db,tls.existingSecret=public,acl.existingSecret=users,auth.secondPassword=two
                 for login in '' '--pass two' '--user app --pass secret'; do kubectl exec db-0 -- redis-cli $login acl whoami; done""")
             self.assertEqual(replies.split()[-3:], ["default", "default", "app"])
+
+    def test_a_second_password_beside_a_restricted_default_user(self) -> None:
+        with Namespace("restricted") as namespace, namespace.keeping_logs():
+            reply = namespace.shell("""
+                kubectl create secret generic users --from-literal 'users.acl=user default on >one >two ~* +@all -flushall'
+                helm install darter packages/chart --wait --set acl.existingSecret=users,auth.password=one,auth.secondPassword=two
+                kubectl exec darter-0 -- redis-cli --pass two flushall""")
+            self.assertIn("NOPERM", reply)
