@@ -171,7 +171,12 @@ data:
         bash /etc/darter/share-password &
         # If this pod were ready before the others use its password, the next one to restart could not hand over to it.
         while state=$(</run/darter/password) && [ "$state" != shared ] && [ "${SHARD_SIZE:-}" != 1 ]; do
-            ((SECONDS < 2)) || { [ "$state" = refused ] && ((SECONDS < 150)); } || break
+            # The file is empty for a moment while it is written, so the limit never falls.
+            case $state in
+                asking) limit=7 ;;
+                refused) limit=150 ;;
+            esac
+            ((SECONDS < ${limit:-2})) || break
             sleep 0.2
         done
     fi
@@ -212,6 +217,7 @@ data:
     share() {
         local address addresses port word
         addresses=$(getent ahosts "$DOMAIN" | cut -d ' ' -f 1 | sort -u) || return
+        [ -s /run/darter/password ] || echo asking >/run/darter/password
         word=$(quoted "$password")
         for address in $addresses; do
             for port in 6379 ${GROUP:+26379}; do accepts "$address" "$port" || return; done
@@ -387,7 +393,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 0f4ae55c69a8ba3d05c7f4f5f5e9a1c01d3f368d820b83e10c3793c467a1076d
+        darter/files: af78b0d6dbca361c86f7f698f6d6d543cca059c3b6a1a9600b8618afaae67e5b
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

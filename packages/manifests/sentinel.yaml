@@ -172,7 +172,12 @@ data:
         bash /etc/darter/share-password &
         # If this pod were ready before the others use its password, the next one to restart could not hand over to it.
         while state=$(</run/darter/password) && [ "$state" != shared ] && [ "${SHARD_SIZE:-}" != 1 ]; do
-            ((SECONDS < 2)) || { [ "$state" = refused ] && ((SECONDS < 150)); } || break
+            # The file is empty for a moment while it is written, so the limit never falls.
+            case $state in
+                asking) limit=7 ;;
+                refused) limit=150 ;;
+            esac
+            ((SECONDS < ${limit:-2})) || break
             sleep 0.2
         done
     fi
@@ -213,6 +218,7 @@ data:
     share() {
         local address addresses port word
         addresses=$(getent ahosts "$DOMAIN" | cut -d ' ' -f 1 | sort -u) || return
+        [ -s /run/darter/password ] || echo asking >/run/darter/password
         word=$(quoted "$password")
         for address in $addresses; do
             for port in 6379 ${GROUP:+26379}; do accepts "$address" "$port" || return; done
@@ -313,7 +319,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 032e75dde350f7242de67b3aefae1b277a42de38c406b1bbaa2cb5637fc5674b
+        darter/files: e5be85820dbc7a812fb0fa099507b12718bde9532bbedeea55507126926f5297
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

@@ -148,7 +148,12 @@ data:
         bash /etc/darter/share-password &
         # If this pod were ready before the others use its password, the next one to restart could not hand over to it.
         while state=$(</run/darter/password) && [ "$state" != shared ] && [ "${SHARD_SIZE:-}" != 1 ]; do
-            ((SECONDS < 2)) || { [ "$state" = refused ] && ((SECONDS < 150)); } || break
+            # The file is empty for a moment while it is written, so the limit never falls.
+            case $state in
+                asking) limit=7 ;;
+                refused) limit=150 ;;
+            esac
+            ((SECONDS < ${limit:-2})) || break
             sleep 0.2
         done
     fi
@@ -221,7 +226,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 62fa29989e44dcca6cd91a257f43725349688cb9768337a9431cb107a167f20d
+        darter/files: ab156984edaa90b1ed52d848daf9b6feae242d61c614472de08bd9c4b9b1be5a
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
