@@ -14,8 +14,42 @@ protect() {
     done
 }
 
+# process_field PID NUMBER: a field of /proc/PID/stat. The second one, the name, may have spaces.
+process_field() {
+    sed 's/.*) //' "/proc/$1/stat" | cut -d ' ' -f "$(($2 - 2))"
+}
+
+# Prints the time at which this run of apt or dpkg began, in milliseconds.
+run_start() {
+    [ -e "/proc/$PPID/stat" ] || { echo 0; return; }
+    installer=$PPID
+    [ -z "${DPKG_FRONTEND_LOCKED:-}" ] || installer=$(process_field "$PPID" 4)
+    echo $(($(date +%s%3N) - ($(process_field self 22) - $(process_field "$installer" 22)) * 1000 / $(getconf CLK_TCK)))
+}
+
+# changed_at PACKAGE: the time of its installation or removal, in milliseconds; 0 if dpkg does not know it.
+changed_at() {
+    date -r "${DPKG_ADMINDIR:-/var/lib/dpkg}/info/$1.list" +%s%3N 2>/dev/null || echo 0
+}
+
+# is_replaced PACKAGE: apt removes the package before preinst runs, and dpkg alone afterwards.
+is_replaced() {
+    [ -e "/lib/systemd/system/$1.service" ] || [ "$(changed_at "$1")" -gt "$(run_start)" ]
+}
+
+# A package that was removed earlier leaves its units enabled. They would run again with their outdated files, and such a Sentinel
+# turns its former servers into replicas.
+disable_leftovers() {
+    if is_replaced redis-sentinel; then
+        is_replaced redis-server || disable_missing redis-server redis
+    elif is_replaced redis-server || [ "$(changed_at redis-sentinel)" -ge "$(changed_at darter-redis)" ]; then
+        disable_missing redis-sentinel sentinel
+    fi
+}
+
 preinst() {
     [ "$1" = install ] || return 0
+    disable_leftovers
     protect --add
     request_start
 }
@@ -67,7 +101,14 @@ postrm() {
 # disable_unless_known NAME ALIAS: the links belong to Debian's package if that is installed, or removed but not purged.
 disable_unless_known() {
     [ ! -e "$helper_state/$1.service.dsh-also" ] || return 0
+    disable_missing "$@"
+}
+
+# disable_missing NAME ALIAS: removes the links to units whose files are gone.
+disable_missing() {
     for link in $(enable_links "$1") "/etc/systemd/system/$2.service"; do
-        [ -e "$link" ] || rm -f "$link"
+        [ -L "$link" ] && [ ! -e "$link" ] || continue
+        echo "Disabling ${link##*/}, as its package was removed"
+        rm "$link"
     done
 }
