@@ -100,11 +100,12 @@ apply_password() {
         [ "$previous" != --requirepass ] || flag=${word:+set}
         previous=$word
     done
-    if [ "$flag" != set ] && lookup _PASSWORD DFLY_{requirepass,PASSWORD}; then
+    if [ "$flag" = set ]; then
+        # The flag usually repeats a variable. A rewritten file must not cancel it either.
+        for variable in {REDIS,VALKEY,KEYDB}_PASSWORD{,_FILE} DFLY_{requirepass,PASSWORD}; do [ -z "${!variable:-}" ] || require_password; done
+    elif lookup _PASSWORD DFLY_{requirepass,PASSWORD}; then
         [ -n "$flag" ] || fail "$variable is set, but an empty --requirepass overrides it"
         configure requirepass "$value"
-        require_password
-    elif [ "$flag" != set ] && lookup_switch ALLOW_EMPTY_PASSWORD && [ "$value" = no ]; then
         require_password
     fi
 }
@@ -218,6 +219,10 @@ if [ -n "${DARTER_EXTRA_FLAGS:-}" ]; then
     mapfile -d '' -O ${#flags[@]} flags < <(printf '%s\n' "$DARTER_EXTRA_FLAGS" | xargs -r printf '%s\0')
     wait $! || fail "DARTER_EXTRA_FLAGS has unbalanced quotes"
 fi
+for variable in REDIS_ARGS {REDIS,VALKEY,KEYDB,DARTER}_EXTRA_FLAGS; do
+    if lookup "$variable" && [[ $value =~ --requirepass[[:space:]=]+[\"\']?[^-[:space:]\"\'] ]]; then require_password; fi
+done
+if lookup_switch ALLOW_EMPTY_PASSWORD && [ "$value" = no ]; then require_password; fi
 
 if [[ ${1##*/} = redis-sentinel || " $* ${flags[*]} " = *" --sentinel "* ]]; then
     default_port=26379
