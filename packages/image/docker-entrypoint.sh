@@ -110,6 +110,17 @@ apply_password() {
     fi
 }
 
+# Any file may have `with-sentinel`, so only the server knows whether it runs a Sentinel. The files of these variables need not exist here.
+guard_child_sentinel() {
+    local name
+    if lookup_switch ALLOW_EMPTY_PASSWORD && [ "$value" = no ]; then export DARTER_SENTINEL_PASSWORD_REQUIRED_BY=$variable; fi
+    for name in {REDIS,VALKEY,KEYDB}_SENTINEL_{PASSWORD,ACLFILE,TLS_ENABLED,PORT_NUMBER}{,_FILE}; do
+        [ -n "${!name:-}" ] || continue
+        note "$name is only for redis-sentinel. A Sentinel of with-sentinel takes all parameters from its file"
+        [[ ! $name =~ PASSWORD|ACLFILE ]] || export DARTER_SENTINEL_PASSWORD_REQUIRED_BY=$name
+    done
+}
+
 apply_access() {
     local word
     apply aclfile _ACLFILE
@@ -228,7 +239,7 @@ if [[ ${1##*/} = redis-sentinel || " $* ${flags[*]} " = *" --sentinel "* ]]; the
     default_port=26379
     # In a Sentinel's container, REDIS_PASSWORD is usually that of the monitored servers.
     apply requirepass _SENTINEL_PASSWORD
-    [ -n "$value" ] || REDIS_PASSWORD='' apply requirepass REDIS_PASSWORD
+    [ -n "$value" ] || REDIS_PASSWORD='' VALKEY_PASSWORD='' KEYDB_PASSWORD='' apply requirepass _PASSWORD
     [ -z "$value" ] || require_password
     [ -n "$value" ] || ! lookup _PASSWORD || note "$variable is not for a Sentinel: set REDIS_SENTINEL_PASSWORD or requirepass"
     apply aclfile _SENTINEL_ACLFILE
@@ -238,6 +249,7 @@ else
     for name in "${!DFLY_@}"; do
         [[ $name =~ ^DFLY_(requirepass|[A-Z]) ]] || refuse "use DARTER_EXTRA_FLAGS" "$name"
     done
+    guard_child_sentinel
     apply_access
     apply_ports ''
     apply_persistence

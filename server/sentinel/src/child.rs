@@ -9,11 +9,11 @@
 
 use crate::orphans;
 use crate::start::prepare;
-use acl::start::{PASSWORD_REQUIRED_BY, password};
+use acl::start::{PASSWORD_REQUIRED_BY, password, require_password, users};
 use config::Settings;
 use config::command_line::Sources;
 use config::directive::Directive;
-use config::load::load;
+use config::load::{Loaded, load};
 use config::topic::replication::SentinelGroup;
 use config::value::Text;
 use launch::listeners;
@@ -29,6 +29,8 @@ use tls::Certificates;
 
 /// Environment variable by which a Sentinel learns the process ID of its server.
 const PARENT: &str = "DARTER_PARENT";
+/// Like [`PASSWORD_REQUIRED_BY`], for the Sentinel beside a server.
+const SENTINEL_PASSWORD_REQUIRED_BY: &str = "DARTER_SENTINEL_PASSWORD_REQUIRED_BY";
 /// Pause before a failed Sentinel is started again. It doubles with each failure in a row.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 /// Longest pause. A Sentinel that has run for this time counts as recovered.
@@ -72,6 +74,7 @@ impl ChildSentinel {
         }
         loaded.settings.general.dir.enter()?;
         Certificates::load(&loaded.settings).map_err(about)?;
+        check_password(&loaded).map_err(about)?;
         let lines = prepare(&loaded)?.lines;
         listeners::open(&loaded.settings).map_err(|why| about(why.0))?;
         check_http(&loaded.settings, server).map_err(about)?;
@@ -103,7 +106,7 @@ impl ChildSentinel {
         command.args(["--sentinel", "--daemonize", "no", "--supervised", "no"]);
         command.env(PARENT, std::process::id().to_string());
         // The server's password is not meant for its Sentinel.
-        command.env_remove(PASSWORD_REQUIRED_BY);
+        command.env(PASSWORD_REQUIRED_BY, password_setting());
         command.stdin(Stdio::null());
         let mut pause = FIRST_PAUSE;
         loop {
@@ -123,6 +126,24 @@ impl ChildSentinel {
         }
         tracing::warn!("The Sentinel was shut down; it starts again with this server");
     }
+}
+
+/// Name of the setting that asks for a password on the Sentinel; empty if there is none.
+fn password_setting() -> String {
+    std::env::var(SENTINEL_PASSWORD_REQUIRED_BY).unwrap_or_default()
+}
+
+fn check_password(loaded: &Loaded) -> Result<(), String> {
+    let setting = password_setting();
+    if setting.is_empty() {
+        return Ok(());
+    }
+    // Rules may name commands that only a Sentinel has. It repeats the check, and reports errors in its users itself.
+    let Ok(mut declared) = users(&loaded.settings, &loaded.deferred.users) else {
+        return Ok(());
+    };
+    let written = &loaded.deferred.passwords;
+    require_password(&mut declared, &loaded.settings, written, &setting)
 }
 
 /// In a Sentinel that a server has started: requests SIGTERM for the end of that server.
