@@ -68,6 +68,14 @@ refuse() {
     ! lookup "${@:2}" || fail "$variable is not supported: $1, or name the variable in DARTER_IGNORE_VARIABLES"
 }
 
+# note_kept PATTERN: reports a line of the configuration file that `variable` does not undo. To undo it could open a server, or revert a failover.
+note_kept() {
+    local line
+    if [ -f "$first_argument" ] && line=$(grep -Eis -m 1 "^\s*$1" -- "$first_argument"); then
+        note "$variable=$value does not override this line of $first_argument: $line"
+    fi
+}
+
 # apply_ports PREFIX
 apply_ports() {
     if lookup_switch "$1_TLS_ENABLED" && [ "$value" = yes ]; then
@@ -84,6 +92,7 @@ apply_ports() {
         apply tls-ca-cert-dir "$1_TLS_CA_DIR"
         apply tls-auth-clients "$1_TLS_AUTH_CLIENTS"
     else
+        [ -z "$value" ] || note_kept 'tls-port[ =]+[1-9]'
         apply port "$1_PORT_NUMBER"
     fi
 }
@@ -128,6 +137,7 @@ apply_access() {
         for word in ${value//,/ }; do configure rename-command "$word" ""; done
     fi
     if lookup_switch _ALLOW_REMOTE_CONNECTIONS && [ "$value" = no ]; then configure bind 127.0.0.1 -::1; fi
+    [ "$value" != yes ] || note_kept 'bind\s'
 }
 
 apply_persistence() {
@@ -148,7 +158,7 @@ apply_replication() {
     lookup _REPLICATION_MODE || return 0
     local mode=$variable port=6379
     case $value in
-        master | primary) ;;
+        master | primary) note_kept '(replica|slave)of\s' ;;
         slave | replica)
             refuse "use --sentinels" _SENTINEL_HOST
             if lookup _{MASTER,PRIMARY}_PORT_NUMBER; then port=$value; fi
@@ -219,7 +229,7 @@ if [ "${!#}" = - ]; then
 fi
 
 for name in ${DARTER_IGNORE_VARIABLES:-}; do unset "$name"; done
-lines='' applied='' flags=() directory=$PWD
+lines='' applied='' flags=() directory=$PWD first_argument=${2:-}
 [ $# != 1 ] || [ -n "${DARTER_EXTRA_FLAGS:-}${input[*]}" ] || refuse_other_setups
 for name in REDIS_ARGS {REDIS,VALKEY,KEYDB}_EXTRA_FLAGS; do
     # shellcheck disable=SC2206 # The other images split at spaces, and know no quotes.
