@@ -79,12 +79,26 @@ class Years:
             with writing(release):
                 release.shell(blocks("kubernetes.md", "Backups")[0])
             release.shell("helm uninstall darter --wait; kubectl delete pvc -l app.kubernetes.io/name=darter")
+            backup = {"existingClaim": "backups", "schedule": "* * * * *", "keep": 1}
+            self.assertRaisesRegex(AssertionError, "empty backup.schedule", release.apply, backup=backup, restore={"existingClaim": "backups"})
             release.apply(**self.larger, restore={"existingClaim": "backups"})
             self.assertEqual([writer.lost() for writer in writers], [set()] * len(writers))
 
 
 class GroupYears(Installed, Years):
     values, larger = {"architecture": "sentinel"} | QUICK, {"sentinel": {"pods": 5}}
+
+    def test_a_pod_that_waits_for_a_new_password_ends_without_starting(self) -> None:
+        # A start script that ignored the signal would outlast the timeout.
+        release = self.release
+        with release.keeping_logs():
+            new = self.edit_secret(f"{PASSWORD} 4")
+            release.kubectl("delete", "pod", "darter-2")
+            until("the next pod", lambda: release.kubectl("get", "pod", "darter-2", "--ignore-not-found", "-o", "jsonpath={.status.phase}") == "Running")
+            release.kubectl("delete", "pod", "darter-2", f"--grace-period={2 * PATIENCE}", f"--timeout={PATIENCE}s")
+            release.apply(auth={"password": new})
+            release.passwords = [new]
+            release.settle()
 
     def test_a_password_that_is_taken_back(self) -> None:
         release, former = self.release, self.release.passwords[0]
@@ -134,6 +148,31 @@ class ClusterOfMembers(Installed):
 
 
 class Others(unittest.TestCase):
+    def test_a_rollback_while_the_job_of_a_growth_runs(self) -> None:
+        with Release("interrupted", ClusterYears.values) as release:
+            release.apply()
+            release.settle()
+            for has_moved in False, True:
+                with writing(release):
+                    # The state after Helm has given up: the Job runs, and nobody waits for it.
+                    release.shell("helm get values darter -o yaml | helm template darter packages/chart -f - --set cluster.shards=4 -s templates/jobs.yaml >jobs")
+                    release.shell("helm upgrade darter packages/chart --reuse-values --set cluster.shards=4 --no-hooks --wait")
+                    jobs = (release.folder / "jobs").read_text().split("---\n")
+                    release.kubectl("create", "-f", "-", input=next(job for job in jobs if "name: darter-slots" in job))
+                    if has_moved:
+                        until("the first moved slots", lambda: "cluster_size:4" in release.ask("darter-0", "CLUSTER", "INFO"))
+                    release.shell(f"helm rollback darter --wait --timeout {PATIENCE}s")
+                self.assertEqual(len(release.pods()), 6)
+
+    def test_an_upgrade_of_a_group_with_a_replica_in_another_release(self) -> None:
+        with Release("followed", GroupYears.values) as group, Release("follower", {"architecture": "single"}) as outside, group.keeping_logs():
+            group.apply()
+            group.settle()
+            outside.apply(config=f"replicaof {group.owner(0)} 6379\nreplica-priority 0")
+            until("the replica", lambda: len(group.ask("darter-0", "SENTINEL", "REPLICAS", "mymaster", port=26379)) == 3)
+            group.apply()
+            self.assertNotIn("+reset-master", group.kubectl("logs", "darter-0"))
+
     @unittest.skipUnless(os.environ.get("FORMER_DARTER"), "needs FORMER_DARTER")
     def test_upgrade_from_the_former_release(self) -> None:
         for architecture in "sentinel", "cluster":
