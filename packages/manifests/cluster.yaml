@@ -622,9 +622,9 @@ spec:
               patience=900
               
               knows_only_its_nodes() {
-                  local lines id address slots link
+                  local lines id slots link
                   lines=$(nodes "$1") || return
-                  while read -r id address _ _ _ _ _ link slots; do
+                  while read -r id _ _ _ _ _ _ link slots; do
                       # The volume of a pod that was removed for a time may list nodes that are long gone.
                       [[ $link$slots != disconnected || $current == *$id* ]] || ask "$1" cluster forget "$id"
                   done <<<"$lines"
@@ -648,7 +648,7 @@ spec:
                   for hosts in "$(field ip <<<"$sentinels"; echo "$NAME-$1.$DOMAIN")" "$(field ip <<<"$servers")"; do
                       known=$(number_in "$hosts" | sort -n)
                       [ "$known" != "$(seq 0 $((PODS - 1)))" ] || continue
-                      if [[ -n $(uniq -d <<<"$known") || $(tail -n 1 <<<"$known") -ge PODS ]]; then reset_sentinel "$1"; fi
+                      if [[ -n $(uniq -d <<<"$known") || $(tail -n 1 <<<"$known") -ge $PODS ]]; then reset_sentinel "$1"; fi
                       return 1
                   done
               }
