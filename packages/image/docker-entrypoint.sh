@@ -122,7 +122,7 @@ apply_password() {
 # Any file may have `with-sentinel`, so only the server knows whether it runs a Sentinel. The files of these variables need not exist here.
 guard_child_sentinel() {
     local name
-    if lookup_switch ALLOW_EMPTY_PASSWORD && [ "$value" = no ]; then export DARTER_SENTINEL_PASSWORD_REQUIRED_BY=$variable; fi
+    if lookup ALLOW_EMPTY_PASSWORD && [[ ${value,,} =~ ^(no|false|0)$ ]]; then export DARTER_SENTINEL_PASSWORD_REQUIRED_BY=$variable; fi
     for name in {REDIS,VALKEY,KEYDB}_SENTINEL_{PASSWORD,ACLFILE,TLS_ENABLED,PORT_NUMBER}{,_FILE}; do
         [ -n "${!name:-}" ] || continue
         note "$name is only for redis-sentinel. A Sentinel of with-sentinel takes all parameters from its file"
@@ -243,7 +243,6 @@ fi
 for variable in REDIS_ARGS {REDIS,VALKEY,KEYDB,DARTER}_EXTRA_FLAGS; do
     if lookup "$variable" && [[ $value =~ --requirepass[[:space:]=]+[\"\']?[^-[:space:]\"\'] ]]; then require_password; fi
 done
-if lookup_switch ALLOW_EMPTY_PASSWORD && [ "$value" = no ]; then require_password; fi
 
 if [[ ${1##*/} = redis-sentinel || " $* ${flags[*]} " = *" --sentinel "* ]]; then
     default_port=26379
@@ -267,6 +266,7 @@ else
     apply include _OVERRIDES_FILE
     apply_password "$@" "${flags[@]}"
 fi
+if [ -z "${DARTER_PASSWORD_REQUIRED_BY:-}" ] && lookup_switch ALLOW_EMPTY_PASSWORD && [ "$value" = no ]; then require_password; fi
 check_mounts "${@:2}" "${input[@]}"
 if [ -n "$lines" ]; then
     if [ ${#input[@]} != 0 ] || [ "${2:-}" = - ]; then
