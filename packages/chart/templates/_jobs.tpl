@@ -22,6 +22,9 @@ template:
           {{- if and (ne .Values.architecture "single") (ne $job.script "settle") }}
           - {name: COPIES, value: "{{ int (get .Values .Values.architecture).replicasBeforeReply }}"}
           {{- end }}
+          {{- if $job.followsRestore }}
+          - {name: FOLLOWS_RESTORE, value: "yes"}
+          {{- end }}
           {{- with $s3.endpoint }}
           - {name: AWS_ENDPOINT_URL_S3, value: {{ quote . }}}
           {{- end }}

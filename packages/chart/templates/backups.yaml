@@ -2,6 +2,7 @@
 {{- if .schedule }}
 {{- $_ := required "backup.schedule needs backup.existingClaim or backup.url" (or .url .existingClaim) }}
 {{- $args := list "backup" (.url | default "/backups") "--keep" (.keep | default 7 | int | toString) (ternary "--cluster" "" (eq $.Values.architecture "cluster")) "--from" }}
+{{- $restores := and $.Release.IsInstall (or ($.Values.restore).url ($.Values.restore).existingClaim) }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -13,7 +14,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
-      {{- include "darter.job" (dict "root" $ "script" "copy" "args" (compact $args) "claim" .existingClaim "url" .url) | nindent 6 }}
+      {{- include "darter.job" (dict "root" $ "script" "copy" "args" (compact $args) "claim" .existingClaim "url" .url "followsRestore" $restores) | nindent 6 }}
 {{- end }}
 {{- end }}
 {{- with .Values.restore }}

@@ -80,8 +80,7 @@ class Years:
                 release.shell(blocks("kubernetes.md", "Backups")[0])
             release.shell("helm uninstall darter --wait; kubectl delete pvc -l app.kubernetes.io/name=darter")
             backup = {"existingClaim": "backups", "schedule": "* * * * *", "keep": 1}
-            self.assertRaisesRegex(AssertionError, "empty backup.schedule", release.apply, backup=backup, restore={"existingClaim": "backups"})
-            release.apply(**self.larger, restore={"existingClaim": "backups"})
+            release.apply(**self.larger, backup=backup, restore={"existingClaim": "backups"})
             self.assertEqual([writer.lost() for writer in writers], [set()] * len(writers))
 
 
