@@ -27,6 +27,7 @@ use launch::listeners::sockets::Opened;
 use launch::{crash, listeners, logging, oom_score, open_files, title};
 use std::sync::Arc;
 use std::time::Duration;
+use storage::snapshot::job::unfinished_name;
 use tls::Contexts;
 
 /// A new configuration, with everything that cores need to apply it. Cheap to clone.
@@ -109,6 +110,7 @@ impl ServerCore {
                 let _ = oom_score::apply(&context.settings);
                 Fault::Refused(b"dir".to_vec(), os_text(&error).into())
             })?;
+            remove_unfinished_snapshot(context, &settings);
         }
         if let Some(contexts) = tls {
             // Handshakes make do with the descriptors that are free, so a low hard limit is no reason to refuse TLS.
@@ -264,4 +266,16 @@ fn reopen_listeners(
         Fault::Refused(name.as_bytes().to_vec(), reason.into())
     })?;
     Ok(Some(opened))
+}
+
+/// A snapshot fails if `dir` changes while it is written. Its file must not stay behind: if `dir` changed back during a later
+/// snapshot, that one would publish it as its own.
+fn remove_unfinished_snapshot(context: &CoreContext, next: &Settings) {
+    let (storage, former) = (&context.process.storage, &context.settings.general.dir);
+    if *former != next.general.dir && storage.saves.is_running() {
+        // Not every snapshot has such a file.
+        let _ = storage
+            .disk
+            .remove(&former.as_path().join(unfinished_name()));
+    }
 }

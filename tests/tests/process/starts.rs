@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::filling::bytes;
 use darter_tests::real::harm::{filtered, killed_after, limited};
-use darter_tests::real::replicas::{count, follow, info, until};
+use darter_tests::real::replicas::{count, follow, info, until, until_linked};
 use darter_tests::real::watched::Watcher;
 use darter_tests::real::{
     Client, Reply, Scene, Server, free_address, named, run_to_end, run_words, tool,
@@ -215,6 +215,52 @@ fn redis_reads_what_config_rewrite_writes() {
     // The file contains the directory of the first server, which only exists while that runs.
     let redis = Server::run(command, &["--dir", &scene.path("")]);
     assert_eq!(parameter(&mut connect(redis.address()), "hz"), "20");
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_gets_no_older_file_if_the_path_changes_during_its_snapshot() {
+    let options = [
+        "--enable-protected-configs",
+        "yes",
+        "--enable-debug-command",
+        "yes",
+    ];
+    for (away, back) in [
+        ("dbfilename other.rdb", "dbfilename dump.rdb"),
+        ("dir other", "dir .."),
+    ] {
+        let servers = [(); 2].map(|()| Server::with_options(2, &options));
+        let [mut primary, mut replica] = servers.each_ref().map(|server| connect(server.address()));
+        let other = PathBuf::from(parameter(&mut primary, "dir")).join("other");
+        std::fs::create_dir(&other).expect("the directory can be created");
+        let slow = format!("CONFIG SET {away} repl-diskless-sync no rdb-key-save-delay 100000");
+        for command in ["SAVE", "DEBUG POPULATE 10000", slow.as_str()] {
+            assert!(ask(&mut primary, command).is_ok(), "{command}");
+        }
+        let folder = PathBuf::from(parameter(&mut primary, "dir"));
+        let temp = folder.join(format!(
+            "temp-{}.rdb",
+            info(&mut primary, "server", "process_id")
+        ));
+        let port = servers[0].address().port();
+        ask(&mut replica, &format!("REPLICAOF 127.0.0.1 {port}"));
+        until("the snapshot is being written", || temp.exists());
+        assert!(
+            ask(
+                &mut primary,
+                &format!("CONFIG SET {back} rdb-key-save-delay 0")
+            )
+            .is_ok()
+        );
+        until_linked(&mut replica);
+        assert_eq!(
+            ask(&mut replica, "DBSIZE"),
+            Reply::Integer(10_000),
+            "{back}"
+        );
+        assert!(!temp.exists(), "{back}");
+    }
 }
 
 #[test]

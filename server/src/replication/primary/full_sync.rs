@@ -15,6 +15,7 @@ use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_primary::{expect_member, request_member_tasks};
 use crate::snapshot::save::{begin_save, claim_snapshot};
+use config::Settings;
 use engine::effect::readers::Reader as LogReader;
 use engine::order::ShardId;
 use replication::primary::{Link, Replica, ReplicaId, SnapshotForm};
@@ -60,6 +61,8 @@ pub struct FullSync {
     /// The history that the data belongs to. An offset means nothing in another one.
     history: ReplicationId,
     way: Way,
+    /// The parameters at its start, which name its file.
+    settings: Arc<Settings>,
     form: SnapshotForm,
     /// True if its receivers want no stream, as `redis-cli --rdb` does. They share no snapshot with replicas: the slowest receiver
     /// sets the pace, and a replica would exceed its output limit while it waits for a slow backup.
@@ -139,6 +142,7 @@ impl CoreReplication {
             mark,
             history: context.process.replication.history().id(),
             way,
+            settings: Arc::clone(&context.settings),
             form,
             is_snapshot_only,
             members,
@@ -282,13 +286,15 @@ impl CoreReplication {
                 }
             }
             Way::Disk(stored) => {
-                let path = context.settings.snapshot.dbfilename.as_path();
+                let path = sync.settings.snapshot.dbfilename.as_path();
+                // In another directory this name may belong to an older file. The replicas will ask again.
+                let is_here = sync.settings.general.dir == context.settings.general.dir;
                 let disk = &*context.process.storage.disk;
                 let opened = disk
                     .size(path)
                     .and_then(|size| Ok((size, disk.open(path)?)));
                 match opened {
-                    Ok((size, file)) if is_saved => {
+                    Ok((size, file)) if is_saved && is_here => {
                         if deletes_sync_files(&context.settings) {
                             // Replicas get the deleted file through its open handle.
                             let _ = disk.remove(path);
@@ -339,7 +345,7 @@ impl CoreReplication {
                     Ending::Size(size),
                 ));
                 open_pipe(context, &sync.members, &pipe);
-                let path = context.settings.snapshot.dbfilename.as_path().to_owned();
+                let path = sync.settings.snapshot.dbfilename.as_path().to_owned();
                 let copy = move |_: &_| copy_file(&path, size, file, PipeWriter::new(pipe));
                 // Without a thread the pipe is broken, so its readers' connections are closed.
                 context.on_thread(copy, |_, result| _ = thread_result(result));
