@@ -2,7 +2,7 @@
 //! elsewhere have to wait, see [`takes_elsewhere`].
 //!
 //! The shard reserves the key for the snapshot when the first such command arrives. That command and all later ones on
-//! the key then wait in order.
+//! the key then wait in order. This is rare, as the server holds such a command of a client back until the value is saved.
 //!
 //! Invariant: a key is reserved only if it is not locked. A command under a transaction's locks may change the value at
 //! once; the rest of the old value is saved first.
@@ -43,14 +43,7 @@ impl Participant {
         for spec in row.keys.iter().filter(|spec| takes_elsewhere(row, spec)) {
             spec.each(args, &mut |at| {
                 let key = Key::new(args.at(at), self.shard.seed());
-                // A value with pieces leaves a copy behind instead.
-                if self.shard.is_kept_for_walk(db, key)
-                    && self
-                        .shard
-                        .database(db)
-                        .get(key)
-                        .is_some_and(|it| !it.may_have_pieces())
-                {
+                if self.shard.database(db).owes_to_walk(key) {
                     kept.push(args.at(at));
                 }
             });

@@ -82,6 +82,8 @@ pub(crate) struct ClientInput {
     pub(super) has_ended: bool,
     /// The shards' verdict, if the next blocking command is a [late pop](super::late_pop).
     pub(super) checked_pop: Option<Past>,
+    /// True if the next command has had its [`Hold::Snapshot`].
+    pub(crate) has_awaited_snapshot: bool,
     /// Time at which the last bytes were received.
     pub(super) received_at: SteadyMillis,
 }
@@ -111,6 +113,7 @@ impl Default for ClientInput {
             is_ready: false,
             has_ended: false,
             checked_pop: None,
+            has_awaited_snapshot: false,
             received_at: SteadyMillis(0),
         }
     }

@@ -108,7 +108,7 @@ impl CoreSnapshots {
         walk.is_resting = false;
         // Deleted values add to the memory while a disk that has stopped lets no chunk be sent.
         walk.transfer.check_memory();
-        let is_awaited = context.engine.has_snapshot_reservations();
+        let is_awaited = context.engine.has_snapshot_reservations() || !self.held_moves.is_empty();
         if walk.transfer.is_given_up() {
             context.engine.shard().give_up_snapshot();
         } else if !is_awaited && !may_walk(context, &walk) || tier::holds_snapshot(context) {
@@ -175,7 +175,7 @@ impl CoreSnapshots {
 }
 
 /// True if the writer thread keeps up and `rdb-key-save-delay` permits a slice. The caller skips this check while a command
-/// waits for an entry, as the log waits for that command.
+/// waits for an entry, as neither its client nor the log may depend on a slow receiver.
 fn may_walk(context: &CoreContext, walk: &Walk) -> bool {
     let is_within_entry = context.engine.shard_ref().is_within_entry();
     walk.transfer.has_room(context.me(), is_within_entry) && context.steady >= walk.not_before

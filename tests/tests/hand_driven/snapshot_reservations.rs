@@ -95,11 +95,12 @@ fn only_commands_that_move_a_value_wait_for_the_snapshot() {
         ("ZDIFF 2 # b", false),
         ("SUNIONSTORE # b", false),
         ("RENAME b #", true),
+        ("MOVE b 1", true),
         ("COPY b #", false),
         ("SISMEMBER b #", false),
     ] {
         for other in ["{b}near", "a"] {
-            let shard = Shard::new(HashSeed(1), 1, Limits::default());
+            let shard = Shard::new(HashSeed(1), 2, Limits::default());
             let links = LinkDirectory::new(Partitioning::even(2));
             let mut core = Core::new(holder, placement.clone(), shard, links);
             submit(&mut core, &format!("SADD b {members}"));

@@ -461,3 +461,43 @@ fn a_compressed_snapshot_becomes_a_plain_base() {
     assert_eq!(base.expect("there is a base"), plain);
     let _ = std::fs::remove_dir_all(folder);
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn a_move_that_waits_for_a_snapshot_stops_no_other_client() {
+    let members = Vec::from_iter((0..10_000).map(|number| format!("m{number}"))).join(" ");
+    let moves: [&[&str]; 3] = [
+        &["RENAME a c"],
+        &["MOVE a 1"],
+        &["MULTI", "RENAME a c", "RENAME b d", "EXEC"],
+    ];
+    for shards in [1, 4] {
+        let server = Server::with_options(shards, &["--enable-debug-command", "yes"]);
+        let [mut mover, mut other] =
+            [(); 2].map(|()| darter_tests::real::crowd::connect(server.address()));
+        for commands in moves {
+            for key in ["a", "b"] {
+                ask(&mut other, &format!("SADD {key} {members}"));
+            }
+            // The snapshot is cut, but saves nothing.
+            assert!(ask(&mut other, "DEBUG PAUSE-CRON 1").is_ok());
+            ask(&mut other, "BGSAVE");
+            let (last, earlier) = commands.split_last().expect("there is a command");
+            for command in earlier {
+                ask(&mut mover, command);
+            }
+            mover.queue(last).send().expect("the server runs");
+            assert!(mover.is_silent_for(Duration::from_millis(50)), "{last}");
+            for command in ["DBSIZE", "SCAN 0", "SCRIPT LOAD return"] {
+                ask(&mut other, command);
+            }
+            assert_eq!(ask(&mut other, "EXISTS a"), Reply::Integer(1), "{last}");
+            assert!(ask(&mut other, "DEBUG PAUSE-CRON 0").is_ok());
+            mover.flush().expect("the command is answered");
+            assert_eq!(ask(&mut other, "EXISTS a"), Reply::Integer(0), "{last}");
+            until("the snapshot has ended", || {
+                count(&mut other, "persistence", "rdb_bgsave_in_progress") == 0
+            });
+        }
+    }
+}

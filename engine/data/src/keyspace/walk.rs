@@ -368,6 +368,10 @@ impl Walk {
         }
     }
 
+    pub(super) fn is_lent(&self, key: &[u8]) -> bool {
+        self.lent.contains(key)
+    }
+
     /// The key of the first queued entry, if its value is lent.
     pub(super) fn awaited_loan(&self) -> Option<&[u8]> {
         match self.long.front()? {

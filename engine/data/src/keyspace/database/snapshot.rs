@@ -66,6 +66,15 @@ impl Database {
         })
     }
 
+    /// True if [`Database::remove`] would have to save a long value at once, now or when it is back from its loan.
+    pub fn owes_to_walk(&self, key: Key<'_>) -> bool {
+        self.walk.as_ref().is_some_and(|walk| match self.get(key) {
+            // A value with pieces leaves a copy behind instead.
+            Some(entry) => walk.is_kept(entry, self.epoch) && !entry.may_have_pieces(),
+            None => walk.is_lent(key.bytes()),
+        })
+    }
+
     /// Moves an entry to the front of the snapshot's queue because a command waits for it.
     pub fn prioritize_in_walk(&mut self, key: Key<'_>) {
         if let Some(walk) = &mut self.walk {
