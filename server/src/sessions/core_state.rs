@@ -23,6 +23,8 @@ pub(crate) struct CoreSessions {
     pub(super) gates: GateSet,
     /// Current pauses, by CLIENT PAUSE, a shutdown or a failover.
     pub(crate) pause: Pause,
+    /// IDs of the clients, on any core, whose CLIENT PAUSE waits for earlier writes.
+    pub(super) preparing_pause: Vec<u64>,
     /// Clients that wait for their turn in the order.
     pub(crate) turns: Turns,
     /// Closed connections whose EXEC is still running.

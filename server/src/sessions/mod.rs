@@ -117,7 +117,12 @@ pub(crate) const MODULE: Module = Module {
         transaction::watch::end_watch(&mut core.context, client);
     },
     is_needed: |core| core.sessions.has_orphans() || core.reconfigured.listeners.is_accepting,
-    activate: |core, first| core.sessions.pause = first.sessions.pause,
+    activate: |core, first| {
+        core.sessions.pause = first.sessions.pause;
+        core.sessions
+            .preparing_pause
+            .clone_from(&first.sessions.preparing_pause);
+    },
     reassigned: |core| {
         // Each core ends a pause by its own clock, whatever it has just copied from core 0.
         core.sessions.keep_expired(&mut core.context);

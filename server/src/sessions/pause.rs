@@ -48,8 +48,6 @@ struct Period {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pause {
     periods: [Period; 5],
-    /// Number of commands that need the pause for [`Reason::EarlierWrites`].
-    preparing: u32,
 }
 
 impl Pause {
@@ -107,8 +105,8 @@ impl CoreSessions {
 
 impl ServerCore {
     /// Holds writes until the matching call of [`ServerCore::end_pause_preparation`].
-    pub(crate) fn begin_pause_preparation(&mut self) {
-        self.sessions.pause.preparing += 1;
+    pub(crate) fn begin_pause_preparation(&mut self, client: u64) {
+        self.sessions.preparing_pause.push(client);
         self.sessions.begin_pause(
             &mut self.context,
             Reason::EarlierWrites,
@@ -117,12 +115,24 @@ impl ServerCore {
         );
     }
 
-    pub(crate) fn end_pause_preparation(&mut self) {
-        let pause = &mut self.sessions.pause;
-        pause.preparing = pause.preparing.saturating_sub(1);
-        if pause.preparing == 0 {
+    /// Gives the pause of this client its end, unless CLIENT UNPAUSE has come in between.
+    pub(crate) fn end_pause_preparation(&mut self, client: u64, until: SteadyMillis, what: Paused) {
+        let sessions = &mut self.sessions;
+        let Some(index) = sessions.preparing_pause.iter().position(|id| *id == client) else {
+            return;
+        };
+        sessions.preparing_pause.swap_remove(index);
+        sessions.begin_pause(&mut self.context, Reason::Client, until, what);
+        if sessions.preparing_pause.is_empty() {
             self.end_pause(Reason::EarlierWrites);
         }
+    }
+
+    /// Ends CLIENT PAUSE, even if it still waits for earlier writes.
+    pub(crate) fn end_client_pause(&mut self) {
+        self.sessions.preparing_pause.clear();
+        self.end_pause(Reason::EarlierWrites);
+        self.end_pause(Reason::Client);
     }
 
     /// Ends the pause for this reason, if there is one. Held clients continue unless another pause holds them.

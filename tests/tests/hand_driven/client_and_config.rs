@@ -307,3 +307,17 @@ fn a_database_number_is_a_strict_integer() {
         );
     }
 }
+
+#[test]
+fn unpause_ends_a_pause_that_has_not_replied_yet() {
+    let (mut server, [operator, other, _]) = server();
+    server.hang(Some(2));
+    assert_eq!(server.ask(operator, "CLIENT PAUSE 50000 WRITE"), "");
+    assert_eq!(server.ask(other, "CLIENT UNPAUSE"), "");
+    server.hang(None);
+    server.settle();
+    for client in [operator, other] {
+        assert_eq!(server.take_text(client), "+OK\r\n");
+        assert_eq!(server.ask(client, "SET key 1"), "+OK\r\n");
+    }
+}

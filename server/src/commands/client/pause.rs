@@ -78,6 +78,7 @@ fn pause(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
     if !call.core.sessions.pause.is_for(Reason::Client, until) {
         *call.core.context.process.records.paused_by.lock() = call.connection.identity();
     }
+    let client = call.connection.id;
     let (context, waiting) = (&mut call.core.context, call.waiting);
     let begin = move |core: &mut ServerCore| {
         core.sessions
@@ -90,17 +91,14 @@ fn pause(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
     // The reply promises that no more writes are applied.
     let close = move |core: &mut ServerCore| {
         begin(core);
-        core.begin_pause_preparation();
+        core.begin_pause_preparation(client);
     };
     close_gate(context, Stopped::Writes, close, move |core| {
         core.context
             .lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
                 let until = end_after(millis);
-                let renew = move |core: &mut ServerCore| {
-                    core.sessions
-                        .begin_pause(&mut core.context, Reason::Client, until, what);
-                    core.end_pause_preparation();
-                };
+                let renew =
+                    move |core: &mut ServerCore| core.end_pause_preparation(client, until, what);
                 core.context.ask_each(renew, move |core, _| {
                     // The reply does not wait for the release, as a slow read behind the locks would use up the pause.
                     core.context.unlock_everything(locks, |_| None, |_| ());
@@ -129,5 +127,5 @@ fn end_after(millis: i64) -> SteadyMillis {
 }
 
 fn unpause(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    Ok(call.on_all_cores(|core| core.end_pause(Reason::Client)))
+    Ok(call.on_all_cores(ServerCore::end_client_pause))
 }
