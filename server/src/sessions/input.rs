@@ -80,6 +80,8 @@ pub(crate) struct ClientInput {
     is_ready: bool,
     /// True if the client has closed its sending side.
     pub(super) has_ended: bool,
+    /// True if it had been silent for [`GIVEN_UP_AFTER`](super::lifecycle::GIVEN_UP_AFTER) by then.
+    pub(super) has_ended_late: bool,
     /// The shards' verdict, if the next blocking command is a [late pop](super::late_pop).
     pub(super) checked_pop: Option<Past>,
     /// True if the next command has had its [`Hold::Snapshot`].
@@ -112,6 +114,7 @@ impl Default for ClientInput {
             reads_last: false,
             is_ready: false,
             has_ended: false,
+            has_ended_late: false,
             checked_pop: None,
             has_awaited_snapshot: false,
             received_at: SteadyMillis(0),

@@ -37,10 +37,10 @@ const READS_LAST_AFTER: Duration = Duration::from_millis(50);
 impl Connection {
     /// True if the held command of a client that has closed its sending side must be dropped, as Redis does. It could take a job
     /// that no worker receives, or run twice, as the client repeats it on a new connection.
-    fn has_given_up(&self, now: SteadyMillis) -> bool {
+    fn has_given_up(&self) -> bool {
         // After other holds, `late_pop` finds out whether the command would have blocked.
         matches!(self.hold, Hold::Pause | Hold::Forwarding) && self.input.holds_blocking_request()
-            || self.hold == Hold::Pause && self.idle(now) >= GIVEN_UP_AFTER
+            || self.hold == Hold::Pause && self.input.has_ended_late
     }
 }
 
@@ -267,11 +267,12 @@ impl ServerCore {
             return;
         };
         connection.input.has_ended = true;
-        let has_given_up = connection.has_given_up(self.context.steady);
+        connection.input.has_ended_late = connection.idle(self.context.steady) >= GIVEN_UP_AFTER;
+        let has_given_up = connection.has_given_up();
         // Its commands must not run after a failover, as it may have repeated them on another connection by then.
         if connection.forwarding.has_jobs()
             && !connection.has_to_read()
-            && connection.idle(self.context.steady) >= GIVEN_UP_AFTER
+            && connection.input.has_ended_late
         {
             // Only the end of its link keeps the owner from taking an element for it.
             if connection.blocked.is_some() {
@@ -297,7 +298,7 @@ impl ServerCore {
         if connection.blocked.is_some() {
             return self.drop_wait(conn);
         }
-        if connection.has_given_up(self.context.steady) {
+        if connection.has_given_up() {
             return self.context.close_after_reply(conn);
         }
         if connection.hold != Hold::None || connection.input.goes_on_soon() {

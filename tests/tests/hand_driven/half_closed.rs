@@ -116,3 +116,16 @@ fn writes_that_are_given_up_during_a_pause_do_not_run() {
         assert_eq!(server.ask(operator, "LLEN jobs"), ":0\r\n", "{writes}");
     }
 }
+
+#[test]
+fn writes_with_a_prompt_close_outlast_a_renewed_pause() {
+    let mut server = HandDriven::new(2, Settings::default());
+    let (operator, writer) = (server.connect(), server.connect());
+    server.ask(operator, "CLIENT PAUSE 50000 WRITE");
+    assert_eq!(server.ask(writer, "RPUSH jobs 1"), "");
+    server.end_input(writer);
+    server.pass(500);
+    server.ask(operator, "CLIENT PAUSE 50000 WRITE");
+    server.ask(operator, "CLIENT UNPAUSE");
+    assert_eq!(server.ask(operator, "LLEN jobs"), ":1\r\n");
+}
