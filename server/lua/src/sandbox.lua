@@ -153,7 +153,8 @@ if natives.has_deprecated_api then add_deprecated_api() end
 
 -- Where an error came from: the innermost function that a client wrote.
 local function handler(why)
-    if type(why) ~= 'table' then why = {err = 'ERR ' .. tostring(why)} end
+    -- The table may be a constant of a library, which a write would make stateful.
+    why = type(why) == 'table' and copied(why) or {err = 'ERR ' .. tostring(why)}
     -- Each tail call counts as a level, so there may be billions.
     for level = 2, 1000 do
         local info = getinfo(level, 'Sl')

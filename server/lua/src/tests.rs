@@ -165,6 +165,7 @@ fn only_writes_to_objects_of_the_library_make_it_stateful() {
             "local own, m = {t}, n table.insert(own, t[1]) pcall(function() m = m + 1 end) keys[1] = cjson.encode(t)",
             false,
         ),
+        ("error(t)", false),
         ("collectgarbage() n = 1", true),
         ("collectgarbage() table.sort(t)", true),
     ] {
@@ -194,7 +195,12 @@ fn only_writes_to_objects_of_the_library_make_it_stateful() {
         else {
             panic!("the function has paused")
         };
-        assert_eq!(machine.take_reply(), b":1\r\n");
+        let expected: &[u8] = if code.starts_with("error") {
+            b"-ERR unknown error"
+        } else {
+            b":1\r\n"
+        };
+        assert!(machine.take_reply().starts_with(expected), "{code}");
         assert_eq!(machine.is_call_stateful(), is_stateful, "{code}");
     }
 }
