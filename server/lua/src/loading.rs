@@ -272,9 +272,6 @@ impl Machine {
                 "The library {name} changes its Lua variables, so its functions lock all keys from now on"
             );
         }
-        if self.is_shared {
-            called.json.set(self.context().json);
-        }
     }
 
     /// Runs a loaded function with the context's `words` as its arguments, and leaves its reply in the context.
@@ -300,6 +297,11 @@ impl Machine {
             finish(stack, &mut context, stack.call(2, 1, 1), name);
         });
         self.end_run(fine);
+        if self.is_call_stateful()
+            && let Some(called) = &self.loaded.called
+        {
+            called.json.set(context.json);
+        }
     }
 }
 

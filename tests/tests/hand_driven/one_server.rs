@@ -265,3 +265,21 @@ fn each_kind_of_change_of_a_library_is_seen_by_all_later_calls() {
         }
     });
 }
+
+#[test]
+fn a_refused_call_keeps_the_json_settings_of_its_library() {
+    on_all_layouts(|server, client, _| {
+        for (name, depth) in [("a", 5), ("b", 7)] {
+            server.ask(client, &format!(
+                "function load replace \"#!lua name={name}\\nlocal depth = {depth} redis.register_function('{name}', function() \
+                 if depth then cjson.encode_max_depth(depth) depth = nil end return cjson.encode_max_depth() end)\""
+            ));
+            assert_eq!(
+                server.ask(client, &format!("fcall {name} 0")),
+                format!(":{depth}\r\n")
+            );
+        }
+        assert!(server.ask(client, "fcall_ro a 0").starts_with("-ERR"));
+        assert_eq!(server.ask(client, "fcall a 0"), ":5\r\n");
+    });
+}
