@@ -8,11 +8,17 @@
 
 use parking_lot::Mutex;
 
+use crate::heap::LIMIT;
 use crate::library::Libraries;
 use crate::machine::Machine;
 
 /// Growth in bytes from which the shared machine collects all garbage. Unlike others, it can't be discarded instead.
-const MAX_GROWTH_BYTES: usize = 64 << 20;
+///
+/// That stops all clients. So except near the limit it leaves room for Lua's own steps, which begin at twice the live size.
+fn max_growth_bytes(live_bytes: usize) -> usize {
+    let room = LIMIT.saturating_sub(live_bytes);
+    (2 * live_bytes).min(room / 2).max(64 << 20)
+}
 
 /// The `variable_watch` of `variables.h`.
 #[derive(Default)]
@@ -48,7 +54,7 @@ impl SharedMachine {
     /// Returns the machine after a run.
     pub fn put(&self, mut machine: Box<Machine>) {
         let mut least_bytes = self.0.lock().least_bytes.min(machine.used_memory());
-        if machine.used_memory() - least_bytes > MAX_GROWTH_BYTES {
+        if machine.used_memory() - least_bytes > max_growth_bytes(least_bytes) {
             machine.collect_all();
             least_bytes = machine.used_memory();
         }
@@ -79,5 +85,19 @@ impl SharedMachine {
             .machine
             .as_deref()
             .map_or(0, Machine::used_memory)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_collections_come_after_those_of_lua_and_before_the_limit() {
+        for mib in 0..900 {
+            let live = mib << 20;
+            assert!(mib > 300 || max_growth_bytes(live) > live, "{mib}");
+            assert!(live + max_growth_bytes(live) < LIMIT, "{mib}");
+        }
     }
 }
