@@ -69,6 +69,13 @@ impl ReplicationId {
         self
     }
 
+    /// This ID with the descent of `other`, so that it is neither earlier nor later.
+    pub fn beside(mut self, other: ReplicationId) -> Self {
+        self.0.0[FAMILY].copy_from_slice(&other.0.0[FAMILY]);
+        self.0.0[GENERATION].copy_from_slice(&other.0.0[GENERATION]);
+        self
+    }
+
     /// True if both histories have one origin, and more restarts and failovers have led to this one.
     pub fn is_later_than(&self, other: ReplicationId) -> bool {
         let generations = self.generation().zip(other.generation());

@@ -117,13 +117,15 @@ fn prepare_cut(context: &mut CoreContext, mut beginning: Beginning) {
         }),
         false if has_history => lock_and_cut_history(context, beginning),
         false => {
-            if beginning.job.purpose.is_dump() && is_offset_compared(context) {
+            let is_compared = state.guard.group().is_some() || is_offset_compared(context);
+            if beginning.job.purpose.is_dump() && is_compared {
                 // Replicas that left before the backlog was freed must not look newer after a restart.
                 // The offset has not counted the writes since, so each snapshot is a history of its own.
-                let id = state.new_id();
+                // It keeps the descent, by which the replicas of later full syncs are known to be newer.
+                let history = state.history().clone();
                 beginning.position = Some(Position {
-                    id,
-                    offset: state.history().offset(),
+                    id: state.new_id().beside(history.id()),
+                    offset: history.offset(),
                     db: Default::default(),
                     origin: None,
                 });

@@ -368,6 +368,26 @@ fn soak_a_restarted_replica_outdates_a_snapshot_from_before_an_earlier_restart()
     let mut pair = Pair::start("descent", Watcher::Darter, &["--replica-priority", "0"]);
     let _ = connect(pair.primary.address()).ask("SHUTDOWN SAVE");
     pair.primary.restart();
+    assert_restarted_replica_keeps_a_write(&mut pair);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn soak_a_restarted_replica_outdates_a_snapshot_from_the_time_without_a_backlog() {
+    let mut pair = Pair::start("no-backlog", Watcher::Darter, &["--replica-priority", "0"]);
+    let mut client = connect(pair.primary.address());
+    pair.replica.kill();
+    assert!(ask(&mut client, "CONFIG SET repl-backlog-ttl 1").is_ok());
+    until("the backlog is freed", || {
+        info(&mut client, "replication", "repl_backlog_active") == "0"
+    });
+    assert!(ask(&mut client, "SAVE").is_ok());
+    pair.replica.restart();
+    until_linked(&mut connect(pair.replica.address()));
+    assert_restarted_replica_keeps_a_write(&mut pair);
+}
+
+fn assert_restarted_replica_keeps_a_write(pair: &mut Pair) {
     let mut client = connect(pair.primary.address());
     assert!(ask(&mut client, "SET b 2").is_ok());
     assert_eq!(ask(&mut client, "WAIT 1 0"), Reply::Integer(1));
