@@ -15,6 +15,7 @@
 //! - A key is deleted only if the target has stored its current value. If the key has changed meanwhile, it is sent again. If
 //!   it was deleted meanwhile, it counts as moved before the deletion.
 //! - Writes are unblocked in every case, even after errors: each wait of the thread for the target has a timeout.
+//! - A MIGRATE begins after the commands that earlier ones hold.
 //! - If several MIGRATEs move the same key, the first one runs first on all cores, and the others wait for it.
 //!
 //! MIGRATE is refused in transactions and scripts, as they would hold their locks while it waits for the target.

@@ -8,7 +8,7 @@ use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
 use crate::core::process::Process;
 use crate::sessions::Hold;
-use crate::sessions::admitted::{Stopped, close_gate};
+use crate::sessions::admitted::{Stopped, await_held, close_gate};
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::effect::notice::Notified;
@@ -80,16 +80,9 @@ impl CoreMigration {
         if moving.options.copies {
             return dump_keys(context, moving);
         }
-        let block = WriteBlock {
-            mover: moving.mover,
-            keys: moving.options.keys.as_slice().into(),
-        };
-        let close = move |core: &mut ServerCore| core.migration.blocks.add(block.clone());
-        close_gate(context, Stopped::Writes, close, |core| {
-            match core.migration.blocks.is_first(moving.mover) {
-                true => dump_keys(&mut core.context, moving),
-                false => core.migration.moves.at_blocks.push(moving),
-            }
+        // Overlapping MIGRATEs would otherwise hold scripts for ever. A released command may still need its turn on the slot.
+        await_held(context, &[Hold::WriteBlock, Hold::OpenSlot], |core| {
+            block_writes(&mut core.context, moving);
         });
     }
 
@@ -104,6 +97,20 @@ impl CoreMigration {
             .into_iter()
             .for_each(|moving| dump_keys(context, moving));
     }
+}
+
+fn block_writes(context: &mut CoreContext, moving: Moving) {
+    let block = WriteBlock {
+        mover: moving.mover,
+        keys: moving.options.keys.as_slice().into(),
+    };
+    let close = move |core: &mut ServerCore| core.migration.blocks.add(block.clone());
+    close_gate(context, Stopped::Writes, close, |core| {
+        match core.migration.blocks.is_first(moving.mover) {
+            true => dump_keys(&mut core.context, moving),
+            false => core.migration.moves.at_blocks.push(moving),
+        }
+    });
 }
 
 /// Watches the keys and dumps their current values.

@@ -29,7 +29,7 @@ pub(crate) enum Stopped {
     All,
 }
 
-/// A command that may restart.
+/// A command that may restart, or is held.
 #[derive(Clone, Copy)]
 struct Admitted {
     conn: ConnId,
@@ -58,7 +58,35 @@ pub(crate) fn close_gate(
     context.await_each(have_ended, then);
 }
 
+/// Calls `then` when the commands that wait for one of these reasons now have gone on.
+pub(crate) fn await_held(
+    context: &mut CoreContext,
+    holds: &'static [Hold],
+    then: impl FnOnce(&mut ServerCore) + 'static,
+) {
+    let mut held: Option<Vec<Admitted>> = None;
+    let have_gone_on = move |core: &mut ServerCore| {
+        let clients = &core.context.connections;
+        let is_held = |client: &&Connection| holds.contains(&client.hold);
+        let list = || clients.active().filter(is_held).map(Admitted::of).collect();
+        let held = held.get_or_insert_with(list);
+        held.retain(|command| {
+            let client = clients.get(command.conn).filter(is_held);
+            client.is_some_and(|client| client.socket.traffic.commands == command.number)
+        });
+        held.is_empty()
+    };
+    context.await_each(have_gone_on, then);
+}
+
 impl Admitted {
+    fn of(client: &Connection) -> Self {
+        Admitted {
+            conn: client.conn,
+            number: client.socket.traffic.commands,
+        }
+    }
+
     fn may_restart(&self, context: &CoreContext) -> bool {
         context.connections.get(self.conn).is_some_and(|client| {
             client.socket.traffic.commands == self.number && may_restart(context, client)
@@ -79,10 +107,7 @@ fn list_restartable(context: &CoreContext, stopped: Stopped) -> Vec<Admitted> {
     let clients = context.connections.active().filter(is_stopped);
     clients
         .filter(|client| may_restart(context, client))
-        .map(|client| Admitted {
-            conn: client.conn,
-            number: client.socket.traffic.commands,
-        })
+        .map(Admitted::of)
         .collect()
 }
 

@@ -160,6 +160,25 @@ class TwoNodes(PlainTest):
         self.assertRegex(worker.read(), "non local key")
         self.assertEqual(self.clients[0](f"LPOP {A}jobs"), "job")
 
+    def test_a_held_script_does_not_wait_for_a_later_migrate(self) -> None:
+        first, second, worker = (self.enterContext(contextlib.closing(Client(self.owner.port, PATIENCE))) for _ in range(3))
+        number = worker(f"SET {A}1 1", f"SET {A}2 2", "CLIENT ID")
+
+        def received() -> str:
+            return str(self.owner.ask("CLIENT", "LIST", "ID", number)).split("tot-net-in=")[1].split()[0]
+
+        before = received()
+        with socket.create_server(("127.0.0.1", 0)) as target:
+            target.settimeout(PATIENCE)
+            migrate = f'MIGRATE 127.0.0.1 {target.getsockname()[1]} "" 0 {2000 * PATIENCE} KEYS'
+            first.send(f"{migrate} {A}1")
+            with target.accept()[0]:
+                worker.send(f"EVAL \"return redis.call('incr', KEYS[1])\" 1 {A}")
+                until("the script is held", lambda: received() != before)
+                second.send(f"{migrate} {A}2")
+                until("both have arrived", lambda: str(self.owner.ask("CLIENT", "LIST")).count("cmd=migrate") == 2)
+            self.assertEqual(worker.read(), 1)
+
     def test_a_large_forwarded_reply_evicts_no_client_of_the_owner(self) -> None:
         bystander, reader = self.clients
         bystander(f"EVAL \"for i = 1, 8000 do redis.call('rpush', KEYS[1], string.rep('x', 1000)) end\" 1 {A}")
