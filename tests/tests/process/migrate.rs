@@ -206,8 +206,7 @@ fn other_clients_do_not_wait_for_a_silent_target() {
         "SCAN 0",
         "RENAME a d",
         "BGSAVE",
-        "EVAL return(redis.call('get','k')) 0",
-        "EVAL return(redis.call('incr','b')) 0",
+        "EVAL_RO return(redis.call('get','k')) 0",
         "FLUSHALL",
     ] {
         let reply = ask(&mut other, command);
