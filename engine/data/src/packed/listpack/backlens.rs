@@ -44,10 +44,12 @@ impl Backlens {
     /// Encodes the backward length `data` in `buffer`.
     #[inline]
     pub(super) fn pack(self, data: usize, buffer: &mut [u8; 5]) -> &[u8] {
-        let padded = &mut buffer[..backlen_size(data)];
-        pack_backlen(data, padded);
-        let skipped = usize::from(self == Backlens::Shortest && padded[0] == 0);
-        &padded[skipped..]
+        let padded = backlen_size(data);
+        let is_shorter =
+            self == Backlens::Shortest && padded > 1 && data >> (7 * (padded - 1)) == 0;
+        let place = &mut buffer[..padded - usize::from(is_shorter)];
+        pack_backlen(data, place);
+        place
     }
 }
 
