@@ -72,6 +72,16 @@ class Harm(ImportTest):
                 source.ask("CONFIG", "SET", "repl-backlog-size", "4mb")
                 self.assertIn("a snapshot after all", self.assert_harmless(source, 0, *backup, source.address))
 
+    def test_no_element_is_read_without_room(self) -> None:
+        for words in ("'HSET', 'large', i", "'RPUSH', 'large'", "'ZADD', 'large', i"):
+            for length in (1, 20):
+                with self.subTest(words=words, length=length):
+                    source = self.nearly_full_cache(f"for i = 1, {length} do redis.call({words}, i == {length} and string.rep(long, 60) or i) end")
+                    text = self.assert_harmless(source, 3, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+                    self.assertIn('maxmemory: 1 key, "large"', text)
+                    source.ask("CONFIG", "SET", "repl-backlog-size", "4mb")
+                    self.assertIn("a snapshot after all", self.assert_harmless(source, 0, "backup", source.folder / "backups", "--from", source.address))
+
     def test_large_elements_after_small_ones_are_read_in_small_pieces(self) -> None:
         for words in ("'RPUSH', 'large'", "'ZADD', 'large', i", "'XADD', 'large', '*', 'f'", "'ARSET', 'large', i"):
             with self.subTest(words=words):

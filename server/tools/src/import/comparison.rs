@@ -150,7 +150,16 @@ impl Comparison<'_> {
             return Ok(self.compare_dumps(&Batch::of(large))? == [Some(true)]);
         };
         self.notes.add_large(&large.key, &pieces);
-        Ok(self.has_same_life(&large.key)? && pieces.equals(self.source, self.target, horizon)?)
+        if !self.has_same_life(&large.key)? {
+            return Ok(false);
+        }
+        match pieces.equals(self.source, self.target, horizon) {
+            Err(Trouble::NoRoom) => {
+                self.notes.losses.add(dump::NO_ROOM.to_owned(), &large.key);
+                Ok(true)
+            }
+            is_equal => is_equal,
+        }
     }
 
     /// True if a large value has the same expiry on both sides, and as far as its type shows that cheaply, the same length and state.

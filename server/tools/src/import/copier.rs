@@ -247,6 +247,10 @@ impl Copier {
                 self.resting.repeat_soon(&key);
                 self.delete(&key)
             }
+            Err(Trouble::NoRoom) => {
+                self.notes.losses.add(dump::NO_ROOM.to_owned(), &key);
+                self.delete(&key)
+            }
             result => result.map(|()| self.resting.begin(&key, bytes, began.elapsed())),
         }
     }

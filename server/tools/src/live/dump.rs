@@ -369,7 +369,7 @@ pub(crate) fn read_large(side: &mut Side, large: Weighed) -> Result<Dump> {
         let payload = match Pieces::open(side, &large)
             .and_then(|pieces| pieces.map_or(Ok(None), |pieces| pieces.payload(side)))
         {
-            Err(Trouble::Replaced) => None,
+            Err(Trouble::Replaced | Trouble::NoRoom) => None,
             other => other?,
         };
         let life = life(side, &large.key)?;

@@ -24,6 +24,9 @@ const LARGE_ELEMENT_BYTES: u64 = 1 << 20;
 /// If large elements make up most of the rest of a value, the rest is divided into this many pieces. Single elements would take hours
 /// for millions of them.
 const CAUTIOUS_PIECES: u64 = 20_000;
+/// An element takes at most this multiple of its text in a server's memory, and this many further bytes.
+const MAX_MEMORY_FACTOR: usize = 4;
+const MAX_OVERHEAD_BYTES: usize = 256;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -50,6 +53,8 @@ pub(crate) struct Pieces<'k> {
     /// The number of the elements that are not read yet, and their memory on the server.
     unread_elements: u64,
     unread_bytes: u64,
+    /// The memory that is left for them even if the server has stored all others wastefully.
+    min_unread_bytes: u64,
     pub(crate) stream: Option<StreamHead>,
     /// Start of the next piece: an index, a cursor or an ID. None at the end.
     position: Option<String>,
@@ -176,8 +181,33 @@ fn command<'w>(start: &[&'w [u8]], rest: impl IntoIterator<Item = &'w Vec<u8>>) 
         .collect()
 }
 
+/// The size in bytes of the longest value in a hash. A hash with very many or long names is only sampled.
+fn longest_field_bytes(side: &mut Side, key: &Key) -> Result<u64> {
+    let mut names = Vec::new();
+    for count in [1usize, 4, 16, 64, 256, 1024, 4096] {
+        let reply = side.ask(
+            key,
+            &[b"HRANDFIELD", &key.name, count.to_string().as_bytes()],
+        )?;
+        // Redis 6.0 lacks the command.
+        names = strings(reply).unwrap_or_default();
+        let size: usize = names.iter().map(Vec::len).sum();
+        if names.len() < count || !side.throttle.has_room_for(4 * size as u64) {
+            break;
+        }
+    }
+    for name in &names {
+        side.send(key, &[b"HSTRLEN", &key.name, name]);
+    }
+    let mut longest: u64 = 0;
+    for _ in &names {
+        longest = longest.max(integer(side.reply()?).map_or(0, i64::unsigned_abs));
+    }
+    Ok(longest)
+}
+
 impl<'k> Pieces<'k> {
-    /// None if the commands of its type don't show all of the value.
+    /// None if the commands of its type don't show all of the value, or the server has no room for one of its elements.
     pub(crate) fn open(
         side: &mut Side,
         Weighed { key, bytes }: &'k Weighed,
@@ -192,28 +222,35 @@ impl<'k> Pieces<'k> {
         else {
             return Ok(None);
         };
+        let length = integer(side.ask(key, &[kind.length_command(), &key.name])?)?;
+        let element_bytes = bytes / length.unsigned_abs().max(1);
+        let max_bytes = side.max_reply_bytes(key);
         let stream = match kind {
             // Only its DUMP has the exact expiries of members and fields.
             Kind::Set | Kind::Hash if side.features.is_dragonfly => return Ok(None),
             Kind::Hash if side.features.may_expire_fields && !side.features.has_field_expiries => {
                 return Ok(None);
             }
-            // A document is a single piece.
-            Kind::Json if *bytes > side.max_reply_bytes(key) => return Ok(None),
+            // A piece has at least one element, and a document is a single one.
+            _ if element_bytes > max_bytes => return Ok(None),
+            Kind::Hash if *bytes > max_bytes && longest_field_bytes(side, key)? > max_bytes => {
+                return Ok(None);
+            }
             Kind::Stream => match StreamHead::read(side, key)? {
                 None => return Ok(None),
                 head => head,
             },
             _ => None,
         };
-        let length = integer(side.ask(key, &[kind.length_command(), &key.name])?)?;
+        let group_bytes = stream.as_ref().map_or(0, |head| head.groups.len());
         Ok(Some(Pieces {
             key,
             kind,
             hidden,
-            element_bytes: (bytes / length.unsigned_abs().max(1)) as usize,
+            element_bytes: element_bytes as usize,
             unread_elements: length.unsigned_abs(),
             unread_bytes: *bytes,
+            min_unread_bytes: bytes.saturating_sub((MAX_MEMORY_FACTOR * group_bytes) as u64),
             stream,
             position: Some("0".to_owned()),
             count: 1,
@@ -225,6 +262,10 @@ impl<'k> Pieces<'k> {
             return Ok(None);
         };
         source.look_at_memory()?;
+        let mean_bytes = self.min_unread_bytes.checked_div(self.unread_elements);
+        if mean_bytes.is_some_and(|mean| mean > source.max_reply_bytes(self.key)) {
+            return Err(Trouble::NoRoom);
+        }
         let piece_bytes = source.throttle.large_bytes() as usize / 2;
         let count = if self.kind == Kind::String {
             piece_bytes
@@ -280,6 +321,8 @@ impl<'k> Pieces<'k> {
         let memory = (size + count * self.kind.element_overhead()) as u64;
         self.unread_elements = self.unread_elements.saturating_sub(count as u64);
         self.unread_bytes = self.unread_bytes.saturating_sub(memory);
+        let max_memory = MAX_MEMORY_FACTOR * size + MAX_OVERHEAD_BYTES * count;
+        self.min_unread_bytes = self.min_unread_bytes.saturating_sub(max_memory as u64);
         let expected = memory.saturating_mul(self.unread_elements) / count.max(1) as u64;
         let surplus = self.unread_bytes.saturating_sub(expected);
         if surplus > max_reply_bytes {

@@ -249,7 +249,7 @@ impl Throttle {
     }
 
     /// Records the memory of each server. Evictions in an interval without writes make the batches smaller.
-    /// Errors: such evictions keep happening, and the source has lost more than 1 % of its keys to them.
+    /// Errors: such evictions keep happening or free megabytes at once, and the source has lost more than 1 % of its keys to them.
     pub(super) fn note_memory(&mut self, servers: Vec<Option<Memory>>) -> Result<()> {
         let pairs = self
             .servers
@@ -277,7 +277,11 @@ impl Throttle {
         self.looked = Some(Instant::now());
         // A cache that has been filled up again has lost nothing that it would have kept.
         let lost = self.displaced_keys.min(self.most_keys - keys);
-        if lost > self.most_keys / 100 && self.evicting_looks > TOLERATED_LOOKS {
+        // No command tells the size of each element. A reply that was far too large leaves its room behind, unlike statistics.
+        let has_room = |memory: &Memory| memory.limit > 0 && memory.room > 2 * LARGE_BYTES;
+        let was_sudden =
+            displaced > self.most_keys / 100 && self.servers.iter().flatten().any(has_room);
+        if lost > self.most_keys / 100 && (was_sudden || self.evicting_looks > TOLERATED_LOOKS) {
             return Err(Trouble::Final(format!(
                 "the source is so full that it has evicted {lost} of its {} keys while they were only read: raise its maxmemory by some MB",
                 self.most_keys
@@ -313,6 +317,13 @@ mod tests {
         }
         throttle.note_weight(1, MIB, 8 * MIB);
         assert_eq!((throttle.batch_bytes(), throttle.batch_values()), (MIB, 2));
+    }
+
+    #[test]
+    fn one_reply_that_displaces_many_keys_stops_it() {
+        let mut throttle = Throttle::new(None);
+        throttle.note_memory(source(0, 0, 0)).unwrap();
+        assert!(throttle.note_memory(source(12 * MIB, 1200, 0)).is_err());
     }
 
     #[test]

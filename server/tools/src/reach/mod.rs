@@ -44,6 +44,8 @@ pub(crate) enum Trouble {
     Final(String),
     /// A key was deleted or replaced while it was read in several steps.
     Replaced,
+    /// The rest of a value has an element for whose reply the source would evict many keys.
+    NoRoom,
 }
 
 pub(crate) type Result<T, E = Trouble> = std::result::Result<T, E>;
@@ -59,6 +61,7 @@ impl From<Trouble> for String {
     fn from(trouble: Trouble) -> Self {
         match trouble {
             Trouble::Cut(why) | Trouble::Unsettled(why) | Trouble::Final(why) => why,
+            Trouble::NoRoom => "an element exceeds the room below maxmemory".to_owned(),
             Trouble::Replaced => "a key was replaced while it was read".to_owned(),
         }
     }
