@@ -242,6 +242,15 @@ class Reaching(ImportTest):
 
 
 class UnnamedState(ImportTest):
+    def test_the_pops_of_clients_that_waited_on_the_target_are_undone(self) -> None:
+        source, target = self.pair([])
+        run(source, "DEBUG POPULATE 20000; RPUSH jobs a b c; ZADD ranks 1 a 2 b")
+        for command in (b"BLPOP jobs 0", b"BZPOPMIN ranks 0", b"BLPOP idle 0"):
+            self.connect(target).socket.sendall(command + b"\r\n")
+        until("the workers", lambda: figure(target, "blocked_clients") == 3)
+        self.assert_import(0, source, target, "--once")
+        self.assertEqual(run(target, "LLEN jobs; ZCARD ranks"), [3, 2])
+
     def test_rules_arrive_with_their_targets_and_open_buckets(self) -> None:
         source, target = self.pair([], DARTER)
         link = self.connect(source)

@@ -3,6 +3,7 @@
 
 use crate::live::Result;
 use crate::live::side::Side;
+use crate::reach::client::text_of;
 use crate::reach::reply::{counts, elements, figure, fixed, printable, strings};
 use data::ordered::OrderedMap;
 use engine::command::flags::Flags;
@@ -84,6 +85,33 @@ fn is_write(side: &mut Side, node: usize, name: &str) -> Result<bool> {
         Some(flags) => flags.iter().any(|flag| flag == b"write"),
         None => name == "xgroup" || !row.is_some_and(|row| row.is_container()),
     })
+}
+
+/// The number of clients that wait in a write such as BLPOP. If a server hides their commands, all its blocked clients count.
+pub(super) fn blocked_writers(side: &mut Side) -> Result<u64> {
+    let mut count: u64 = 0;
+    for node in side.nodes() {
+        let info = side.info(node, "clients")?.unwrap_or_default();
+        let Some(blocked @ 1..) = figure(&info, "blocked_clients") else {
+            continue;
+        };
+        let Ok(clients) = text_of(side.ask_node(node, &[b"CLIENT", b"LIST"])?) else {
+            count = count.saturating_add(blocked);
+            continue;
+        };
+        for name in clients.lines().filter_map(blocked_command) {
+            count = count.saturating_add(u64::from(is_write(side, node, name)?));
+        }
+    }
+    Ok(count)
+}
+
+/// Reads a line of CLIENT LIST. None if the client is not blocked.
+fn blocked_command(line: &str) -> Option<&str> {
+    let mut fields = line.split(' ');
+    let flags = fields.find_map(|field| field.strip_prefix("flags="))?;
+    let name = fields.find_map(|field| field.strip_prefix("cmd="))?;
+    flags.contains('b').then_some(name)
 }
 
 impl Counters {

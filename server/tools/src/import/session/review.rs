@@ -3,7 +3,7 @@
 
 use super::Session;
 use crate::import::copier::Copier;
-use crate::import::counters::Counters;
+use crate::import::counters::{Counters, blocked_writers};
 use crate::import::streams::Scope;
 use crate::import::verdict::Verdict;
 use crate::live::Result;
@@ -35,6 +35,8 @@ pub(super) struct Review {
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct ForeignWrites {
     of_keys: u64,
+    /// A command is counted when it blocks. Only this number shows that it has later taken from a copied key.
+    blocked: u64,
     /// The tool's own are among these, as a cluster passes them on. So they are counted anew after each.
     index_drops: u64,
 }
@@ -72,6 +74,7 @@ impl Review {
                 .target_counters
                 .key_writes()
                 .wrapping_sub(target.writes),
+            blocked: blocked_writers(target)?,
             index_drops: self.target_counters.index_drops(),
         })
     }
