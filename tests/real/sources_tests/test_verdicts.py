@@ -13,8 +13,8 @@ from typing import Any
 
 from all_writes import AMONG_SERVERS, TAGS, Client, KeyState, Writes, libraries, state
 from cluster_nodes import DARTER, FIRST_PORT, PATIENCE, Cluster, Node, until
-from common import REDIS8, VALKEY, NewerTest, tool
-from importing import Import
+from common import REDIS8, VALKEY, BinaryLink, NewerTest, tool
+from importing import Import, encoded
 from resp_link import ReplyError, slot_of
 from server_process import free_port
 
@@ -128,6 +128,7 @@ class Run(contextlib.ExitStack):
     def __init__(self, test: "Verdicts", seed: int):
         super().__init__()
         self.test, self.seed, self.dice, self.story = test, seed, random.Random(seed), []
+        self.workers = self.enter_context(contextlib.ExitStack())
 
     def start_servers(self) -> None:
         dice, folder = self.dice, self.test.cluster.folder
@@ -190,6 +191,15 @@ class Run(contextlib.ExitStack):
                 writes = self.writes()
                 self.write_to(self.target, [dice.choice([writes.ordinary, writes.drastic])() for _ in range(dice.choice([1, 5, 50]))])
 
+    def block_workers(self) -> None:
+        """Clients wait on the target for some lists and sorted sets of the source."""
+        self.story.append("blocked workers on the target")
+        with contextlib.closing(BinaryLink(self.source.primaries()[0].port, PATIENCE)) as source:
+            for kind, command in (("list", "BLPOP"), ("zset", "BZPOPMIN")):
+                for key in sorted(source.ask("SCAN", 0, "COUNT", 10000, "TYPE", kind)[1])[:3]:
+                    for node in self.target.primaries():
+                        self.workers.enter_context(contextlib.closing(BinaryLink(node.port, PATIENCE))).socket.sendall(encoded([command, key, "0"]))
+
     def await_readiness(self) -> None:
         until("the tool", lambda: self.tool.poll() is not None or "Ready to switch" in self.log.read_text())
 
@@ -197,6 +207,8 @@ class Run(contextlib.ExitStack):
         """Returns the status of a tool that has not seen writes after its switch."""
         dice, writes = self.dice, self.writes()
         self.write_to(self.source, (writes.ordinary() if number < 1500 else writes.any() for number in range(2000)))
+        if self.seed % 4 == 0:
+            self.block_workers()
         is_early = dice.random() < 0.3
         with Writer(self.source, writes) as writer:
             self.start_tool(*dice.choice([[], ["--no-survey"], ["--rate", "5000"]]))
@@ -223,6 +235,7 @@ class Run(contextlib.ExitStack):
             status = self.tool.wait(PATIENCE)
             self.story.append(f"status {status}: {self.log.read_text()}")
         self.source.limit_memory(None)
+        self.workers.close()
         return status
 
     def differences(self) -> dict:
