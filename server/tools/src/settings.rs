@@ -8,7 +8,8 @@ use persistence::backup::inventory::Origin;
 /// A server finds its files by these parameters.
 const OF_FILES: [&str; 3] = ["dbfilename", "appenddirname", "appendfilename"];
 /// The result of a logged write may depend on these parameters.
-const OF_WRITES: [&str; 17] = [
+const OF_WRITES: [&str; 18] = [
+    "json-source",
     "hll-sparse-max-bytes",
     "stream-idmp-duration",
     "stream-idmp-maxsize",

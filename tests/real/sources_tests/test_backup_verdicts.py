@@ -11,7 +11,7 @@ from typing import Any
 from all_writes import Client, Writes, state
 from cluster_nodes import DARTER, PATIENCE, Node, until
 from common import LATE, REDIS8, VALKEY, BinaryLink, by_name, run
-from importing import MANAGED, ImportTest, figure, without
+from importing import MANAGED, ImportTest, encoded, figure, without
 
 
 class Verdicts(ImportTest):
@@ -118,6 +118,12 @@ class Verdicts(ImportTest):
         for copy in copies:
             info = by_name(copy.ask("XINFO", "STREAM", "s"))
             self.assertEqual((info["idmp-maxsize"], info["idmp-duration"], copy.ask("STRLEN", "log")), (7, 900, source.ask("STRLEN", "log")))
+
+    def test_a_restore_reads_json_writes_as_its_source_did(self) -> None:
+        (folder := self.cluster.folder / "json").mkdir()
+        (folder / "appendonly.aof").write_bytes(encoded(["JSON.SET", "j", "$", '{"a":1}']) + encoded(["JSON.DEL", "j", "$.a"]))
+        source = self.cluster.server(DARTER, ["--dir", str(folder), "--appendonly", "yes", "--json-source", "valkey-json"])
+        self.assertEqual(self.restored(source.address, "--files").ask("JSON.GET", "j"), "{}")
 
     def test_a_library_runs_on_redis_or_is_listed(self) -> None:
         source = self.cluster.server(DARTER)
