@@ -2,7 +2,7 @@
 //! files. Its AOF, replicas and tier treat them as any other writes.
 
 use super::key_list::KeyList;
-use super::live::definitions::INDEXES_LEFT_BEHIND;
+use super::live::definitions::{Definitions, Detail, INDEXES_LEFT_BEHIND};
 use super::live::selection::Selection;
 use super::live::side::{End, Side};
 use super::live::{Key, census};
@@ -53,6 +53,8 @@ pub(super) struct Upload {
     libraries: Vec<Vec<u8>>,
     /// The names of the indexes so far.
     indexes: OrderedSet<Vec<u8>>,
+    /// The names of those that the target has already, with the same definition, and perhaps with other keys.
+    kept_indexes: OrderedSet<Vec<u8>>,
     /// Hashes of the keys that were examined. None unless there are several files.
     examined: Option<HashSet<u64>>,
     /// True if a file has an empty collection. Servers skip these when they load it, but RESTORE refuses them.
@@ -162,6 +164,7 @@ impl Upload {
             batch_bytes: 0,
             libraries: Vec::new(),
             indexes: OrderedSet::new(),
+            kept_indexes: OrderedSet::new(),
             examined: None,
             has_empty_values: false,
         };
@@ -250,6 +253,7 @@ impl Upload {
         let (mut reader, size) = snapshot.open().map_err(unreadable)?;
         let selection = &self.target.selection;
         let mut databases = OrderedSet::new();
+        let mut indexes = Vec::new();
         let mut left_out = OrderedMap::<String, KeyList>::new();
         loop {
             match reader.next_record().map_err(unreadable)? {
@@ -285,11 +289,11 @@ impl Upload {
                 Record::Indexes(all) if selection.leaves_indexes_behind() && !all.is_empty() => {
                     left_out.entry(INDEXES_LEFT_BEHIND.to_owned()).or_default();
                 }
+                Record::Indexes(all) => indexes.extend(all),
                 Record::End => break,
                 Record::Key(_)
                 | Record::Aux(..)
                 | Record::Function(_)
-                | Record::Indexes(_)
                 | Record::Dictionaries(_) => {}
             }
             progress.show("reading", reader.offset(), size);
@@ -302,6 +306,7 @@ impl Upload {
                 .entry("the bytes after the snapshot, such as the commands of an AOF".to_owned())
                 .or_default();
         }
+        self.protect_indexes(&indexes)?;
         for db in databases {
             self.persist(|target| check_database(target, db))?;
         }
@@ -309,6 +314,28 @@ impl Upload {
             .iter()
             .map(|(what, keys)| format!("{what}{keys}"))
             .collect())
+    }
+
+    /// Fails if one of a snapshot's indexes would replace another that may serve keys outside of the selection.
+    fn protect_indexes(&mut self, indexes: &[Definition]) -> Result<(), String> {
+        let selection = &self.target.selection;
+        if indexes.is_empty() || !selection.filters_names() || selection.slots().is_some() {
+            return Ok(());
+        }
+        let detail = Detail::common_to(&[&self.target]);
+        let present = self.persist(|target| Definitions::read(target, detail))?;
+        for index in indexes {
+            if present.has_index_like(index, detail) {
+                self.kept_indexes.insert(index.name.to_vec());
+            } else if !self.replaces && present.indexes.iter().any(|own| own.name == index.name) {
+                return Err(format!(
+                    "{} has another index {}, and nothing is overwritten without --replace",
+                    self.locator.endpoint,
+                    printable(&index.name)
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Sends a snapshot that was examined. Returns the number of its keys.
@@ -396,6 +423,9 @@ impl Upload {
     }
 
     fn define(&mut self, index: &Definition, progress: &mut ProgressLine) -> Result<(), String> {
+        if self.kept_indexes.contains(&index.name) {
+            return Ok(());
+        }
         // Programs create their indexes when they start, so one without keys is no data to protect. Its absence is no error.
         let dropped =
             self.persist(|target| target.ask_indexes(0, &[b"FT.DROPINDEX", &index.name]))?;

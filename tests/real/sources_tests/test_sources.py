@@ -376,6 +376,18 @@ class Parts(ImportTest):
         self.assertIn("another import", self.assert_import(1, source, target, "--once", "--db", 7))
         self.assertEqual(first.switch(), 0)
 
+    def test_a_part_replaces_no_index_unasked(self) -> None:
+        source = self.cluster.server(DARTER)
+        run(source, "FT.CREATE i PREFIX 1 old: SCHEMA a TEXT; MSET a 1 b 2; SAVE")
+        for origin in ([source.address, "--once"], [source.folder / "dump.rdb"]):
+            target = self.cluster.server(DARTER)
+            run(target, "FT.CREATE i SCHEMA name TEXT; HSET own name shoe")
+            words = ["import", *origin, "--to", target.address, "--match"]
+            self.assertIn("--replace", self.assert_tool(1, *words, "a"))
+            self.assertEqual(run(target, "FT.SEARCH i shoe NOCONTENT; DBSIZE"), [[1, "own"], 1])
+            self.assert_tool(0, *words, "a", "--replace")
+            self.assert_tool(0, *words, "b")
+
     def test_the_writers_of_other_keys_go_on(self) -> None:
         source, target = self.pair()
         run(source, f"SET app:1 1 PXAT {LATE}; SET app:2 2")

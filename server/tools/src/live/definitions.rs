@@ -287,7 +287,7 @@ impl Definitions {
         Ok(all)
     }
 
-    fn has_index_like(&self, index: &Definition, detail: Detail) -> bool {
+    pub(crate) fn has_index_like(&self, index: &Definition, detail: Detail) -> bool {
         let mut namesakes = self.indexes.iter().filter(|own| own.name == index.name);
         namesakes.any(|own| words_of(own, detail) == words_of(index, detail))
     }
