@@ -7,7 +7,7 @@ use super::progress::ProgressLine;
 use super::reach::endpoint::LoginArguments;
 use super::reach::location::Location;
 use super::replay::add_snapshot;
-use super::settings::snapshot_name;
+use super::settings::{replay_options, snapshot_name};
 use super::upload::Upload;
 use super::{look_at, say};
 use cluster::slots::SlotSet;
@@ -329,7 +329,14 @@ fn rebuild(
             ))
         })?;
     }
-    let options = options_for(&draft, appendonly.unwrap_or(inventory.origin.appendonly));
+    let loads_log = appendonly.unwrap_or(inventory.origin.appendonly);
+    let mut options = options_for(&draft, loads_log);
+    if loads_log {
+        for word in replay_options(&inventory.origin).map_err(Failed::For)? {
+            options.push(' ');
+            options.push_str(&word);
+        }
+    }
     let version = snapshot_version(&draft)
         .map_err(|fault| Failed::For(format!("can't read {}: {fault}", target.display())))?;
     let finished = draft.finish();

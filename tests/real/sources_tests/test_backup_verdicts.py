@@ -115,6 +115,7 @@ class Verdicts(ImportTest):
         copies.append(self.cluster.server(DARTER))
         self.assert_tool(0, "backup", source.folder / "backups", "--files", "--from", source.address)
         self.assert_tool(0, "restore", source.folder / "backups", "--server", copies[-1].address)
+        self.assertIn("--stream-idmp-maxsize 7", self.assert_tool(0, "restore", source.folder / "backups", "--into", source.folder / "restored"))
         for copy in copies:
             info = by_name(copy.ask("XINFO", "STREAM", "s"))
             self.assertEqual((info["idmp-maxsize"], info["idmp-duration"], copy.ask("STRLEN", "log")), (7, 900, source.ask("STRLEN", "log")))
