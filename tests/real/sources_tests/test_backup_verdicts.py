@@ -126,6 +126,11 @@ class Verdicts(ImportTest):
         source = self.cluster.server(DARTER, ["--dir", str(folder), "--appendonly", "yes", "--json-source", "valkey-json"])
         self.assertEqual(self.restored(source.address, "--files").ask("JSON.GET", "j"), "{}")
 
+    def test_a_source_needs_no_name_for_its_snapshot(self) -> None:
+        source = self.cluster.server(REDIS8, ["--dbfilename", ""])
+        source.ask("SET", "a", 1)
+        self.assertEqual(self.restored(source.address).ask("GET", "a"), "1")
+
     def test_a_library_runs_on_redis_or_is_listed(self) -> None:
         source = self.cluster.server(DARTER)
         for start, caller, status in (("redis", "server", 3), ("local api = server api", "redis", 3), ("local server = redis server", "redis", 0)):

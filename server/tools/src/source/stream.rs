@@ -195,8 +195,13 @@ fn time_of(draft: &Draft<'_>, name: &str, asked: Moment) -> Moment {
 }
 
 fn names(client: &mut Client) -> Names {
-    let mut name =
-        |parameter, default: &str| client.parameter(parameter).unwrap_or(default.to_owned());
+    let mut name = |parameter, default: &str| {
+        client
+            .parameter(parameter)
+            .ok()
+            .filter(|name| !name.is_empty())
+            .unwrap_or(default.to_owned())
+    };
     let snapshot = name("dbfilename", "dump.rdb");
     let folder = name("appenddirname", "appendonlydir");
     let log = Folder::new(folder, &name("appendfilename", "appendonly.aof"));
