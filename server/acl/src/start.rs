@@ -127,7 +127,7 @@ pub fn require_password(
             "{setting} asks for a password, but clients would need none: {remedy}"
         ));
     }
-    let Some(new) = password(settings).filter(|new| default.is_enabled() && !default.admits(new))
+    let Some(new) = password(settings).filter(|_| default.is_enabled() && !default.is_open())
     else {
         return Ok(());
     };
@@ -135,11 +135,13 @@ pub fn require_password(
     // could give the rights of `default` to the clients of another user.
     let repeated = written
         .iter()
-        .find(|old| aclfile.is_empty() && default.admits(old));
+        .find(|old| aclfile.is_empty() && old.as_slice() != new && default.admits(old));
     let Some(old) = repeated else {
-        tracing::warn!(
-            "The password of {setting} has no effect, as the user default has its own. To use it, {remedy}"
-        );
+        if !default.admits(new) {
+            tracing::warn!(
+                "The password of {setting} has no effect, as the user default has its own. To use it, {remedy}"
+            );
+        }
         return Ok(());
     };
     let removal = [b"<", old.as_slice()].concat();
