@@ -65,6 +65,9 @@ pub(super) struct Group {
     pub(super) config_epoch: u64,
     pub(super) primary: Server,
     pub(super) replicas: Vec<Server>,
+    /// Servers that only a list of members names. A copy of a group's files lists the original servers, so these get neither
+    /// hello messages nor roles until they report a primary of this group.
+    pub(super) unconfirmed: Vec<Server>,
     /// Other Sentinels by their ids.
     pub(super) voters: OrderedMap<String, Voter>,
     /// This Sentinel's vote.
@@ -95,6 +98,7 @@ impl Group {
             config_epoch: 0,
             primary: Server::new(address, Role::Primary, cx),
             replicas: Vec::new(),
+            unconfirmed: Vec::new(),
             voters: OrderedMap::new(),
             ballot: Ballot::default(),
             o_down: Down::default(),
@@ -111,9 +115,11 @@ impl Group {
         std::iter::once(&self.primary).chain(&self.replicas)
     }
 
-    /// The primary and all replicas.
+    /// The primary and all replicas, including the unconfirmed ones.
     pub(super) fn servers_mut(&mut self) -> impl Iterator<Item = &mut Server> {
-        std::iter::once(&mut self.primary).chain(&mut self.replicas)
+        std::iter::once(&mut self.primary)
+            .chain(&mut self.replicas)
+            .chain(&mut self.unconfirmed)
     }
 
     /// A server by its number. None if it was removed.
@@ -153,6 +159,11 @@ impl Group {
     fn keep_links(&mut self, peers: &mut Peers, cx: &mut Context) {
         let down_after = self.options.down_after;
         let is_urgent = self.primary.down.is_down || self.failover.is_some();
+        if !is_urgent {
+            for mut server in self.unconfirmed.drain(..) {
+                server.link.close(cx);
+            }
+        }
         // A replica that has moved shows up in the list of the primary only.
         let lacks_replica = self
             .replicas
@@ -162,6 +173,7 @@ impl Group {
         let replicas = self
             .replicas
             .iter_mut()
+            .chain(&mut self.unconfirmed)
             .map(|one| (one, Role::Replica, is_urgent));
         for (server, role, is_urgent) in std::iter::once(primary).chain(replicas) {
             let period = info_period(server, role, is_urgent, cx);

@@ -109,7 +109,7 @@ impl Group {
     }
 
     /// True if this server is a replica of one of the group.
-    fn follows_own(&self, server: &Server, cx: &Context) -> bool {
+    pub(super) fn follows_own(&self, server: &Server, cx: &Context) -> bool {
         let follows = server.follows().filter(|_| server.role == Role::Replica);
         let mut own = self.servers().filter(|one| !one.identity.is_stranger());
         follows.is_some_and(|it| own.any(|one| cx.names.leads_to(&it, &one.address)))

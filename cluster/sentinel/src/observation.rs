@@ -5,7 +5,7 @@ use super::address::{Address, joined};
 use super::context::Context;
 use super::group::Group;
 use super::info::{Info, Role};
-use super::link::{Pong, Request};
+use super::link::{Link, Pong, Request};
 use super::notice;
 use super::server::{Changes, Server, ServerId};
 
@@ -28,6 +28,9 @@ impl Group {
             // Only known addresses are compared, so the name of the server's primary is looked up beforehand.
             cx.names.look_up(&name, cx.now, &mut cx.out);
         }
+        if let Some(index) = self.unconfirmed.iter().position(|one| one.id == id) {
+            return self.confirm_member(index, cx);
+        }
         self.identify(id, &info, cx);
         self.note_link(id, cx);
         self.report_changes(id, role, changes, cx);
@@ -36,7 +39,7 @@ impl Group {
             self.find_replicas(&info.replicas, cx);
         }
         if self.primary.down.is_down {
-            self.find_replicas(&self.unknown_members(id), cx);
+            self.probe_members(id, cx);
         }
         if cx.tilt.is_active() {
             return;
@@ -126,6 +129,33 @@ impl Group {
             .filter_map(|(_, listed)| listed.address.rsplit_once(':'))
             .filter_map(|(host, port)| Some((host.to_owned(), port.parse().ok()?)))
             .collect()
+    }
+
+    /// Begins to ask the unknown members in this replica's list whom they follow.
+    fn probe_members(&mut self, id: ServerId, cx: &mut Context) {
+        for (host, port) in self.unknown_members(id) {
+            let Some(address) = cx.address(&host, port) else {
+                self.refuse_name(&host, port, cx);
+                continue;
+            };
+            let is_known = |one: &Server| cx.names.is_same(&one.address, &address);
+            if !self.servers().chain(&self.unconfirmed).any(is_known) {
+                let mut server = Server::new(address, Role::Replica, cx);
+                // Its channel may carry the hello messages of another group with the same name.
+                server.link = Link::new(false, cx.now);
+                self.unconfirmed.push(server);
+            }
+        }
+    }
+
+    /// Makes an unconfirmed server a replica if it follows a server of the group.
+    fn confirm_member(&mut self, index: usize, cx: &mut Context) {
+        if self.follows_own(&self.unconfirmed[index], cx) {
+            let mut server = self.unconfirmed.remove(index);
+            server.link.close(cx);
+            let address = &server.address;
+            self.find_replicas(&[(address.host().to_owned(), address.port())], cx);
+        }
     }
 
     fn find_replicas(&mut self, replicas: &[(String, u16)], cx: &mut Context) {

@@ -20,7 +20,9 @@ impl Sentinel {
                 let Some(group) = self.groups.get_mut(&group) else {
                     return;
                 };
-                let mut servers = std::iter::once(&mut group.primary).chain(&mut group.replicas);
+                let mut servers = std::iter::once(&mut group.primary)
+                    .chain(&mut group.replicas)
+                    .chain(&mut group.unconfirmed);
                 if let Some(server) = servers.find(|one| one.id == server) {
                     server.link.connected(link, local, &group.access, cx);
                     // The server may have restarted with another role, and a request on the old connection may be lost.

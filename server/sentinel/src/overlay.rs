@@ -29,8 +29,14 @@ const LEARNED: [&[u8]; 6] = [
     b"known-replica",
     b"former-primary",
 ];
-/// Learned lines that describe the servers of a group. They don't hold for another primary: its replicas would lose their data.
-const OF_SERVERS: [&[u8]; 3] = [b"config-epoch", b"known-replica", b"former-primary"];
+/// Learned lines that describe the servers of a group. They don't hold for another primary: its replicas would lose their data, also
+/// if only their Sentinels heard of it.
+const OF_SERVERS: [&[u8]; 4] = [
+    b"known-sentinel",
+    b"config-epoch",
+    b"known-replica",
+    b"former-primary",
+];
 
 fn option(words: &[Vec<u8>]) -> Vec<u8> {
     sentinel_option(words.first().map_or(&[], Vec::as_slice))
@@ -275,6 +281,16 @@ mod tests {
         assert_eq!(
             started("monitor m b 1 2", &state),
             "config-epoch m 3; known-replica m a 1; monitor m b 1 2; myid x"
+        );
+    }
+
+    #[test]
+    fn another_primary_of_the_operator_gets_no_sentinels_of_the_old_one() {
+        let state = saved(WRITTEN, &format!("{LEARNED}; known-sentinel m s 2 y"));
+        assert!(started(WRITTEN, &state).contains("known-sentinel"));
+        assert_eq!(
+            started("monitor m z 1 2", &state),
+            "monitor m z 1 2; myid x"
         );
     }
 

@@ -42,6 +42,25 @@ fn with_former_primary() -> (World, u16) {
 }
 
 #[test]
+fn a_listed_member_is_adopted_only_if_it_follows_the_group() {
+    let mut world = alone(
+        "member_report:2 10 1 4-1 7 1 1 +2@127.0.0.1:2 +4@127.0.0.1:4 +5@127.0.0.1:5 +6@127.0.0.1:6\r\n",
+    );
+    world.kill(PRIMARY);
+    // The files were copied from the group of 5 and 6.
+    for (port, follows) in [(4, Some(PRIMARY)), (5, None), (6, Some(5))] {
+        world.fakes.insert(port, Fake::server(follows));
+    }
+    world.run(60_000);
+    assert!(world.fake(4).got("PUBLISH"));
+    for port in [5, 6] {
+        for command in ["PUBLISH", "SUBSCRIBE", "SLAVEOF"] {
+            assert!(!world.fake(port).got(command), "{port} got {command}");
+        }
+    }
+}
+
+#[test]
 fn a_former_primary_is_promoted_only_if_its_successor_stays_away() {
     let (mut world, successor) = with_former_primary();
     restart(&mut world, successor, "");
