@@ -158,6 +158,15 @@ data:
         sync /data/sentinel.conf.state
     fi
     
+    # A volume that is copied from another release names the nodes of that one, which would take this pod for one of their own.
+    # The nodes find each other by their new names, as after any change of their addresses.
+    if [ "$ARCHITECTURE" = cluster ] && former=$(grep -soP -m 1 '^\S+ [^ ,]+,\K[^ ,]+(?=\S* myself,)' /data/nodes.conf) &&
+        [[ $former =~ ^([^.]+)-[0-9]+\.(.+)$ && ${BASH_REMATCH[2]} != "$DOMAIN" ]]; then
+        echo "This volume comes from $former. Its nodes get the names of this release"
+        sed -Ei "s/ [^ ]*(:[0-9]+@[0-9]+),${BASH_REMATCH[1]}(-[0-9]+)\.${BASH_REMATCH[2]}/ $POD_IP\1,$NAME\2.$DOMAIN/" /data/nodes.conf
+        sync /data/nodes.conf
+    fi
+    
     if [ -n "$password" ]; then
         export DARTER_PASSWORD_REQUIRED_BY=auth.enabled
         # The server checks only its own users. A Sentinel may answer some commands for everyone, but with all of them it reveals the password.
@@ -319,7 +328,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: e5be85820dbc7a812fb0fa099507b12718bde9532bbedeea55507126926f5297
+        darter/files: 979207f0285345a015eea650a38095caeece2e78d095b8f5adbb8e5f260623f3
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

@@ -82,6 +82,20 @@ class Replacement:
         self.assertEqual(volumes & set(self.field_of_all("pvc", "spec.volumeName")), set())
 
 
+class Copying:
+    def test_a_copy_of_the_volumes_leaves_the_original_alone(self) -> None:
+        name, folder = f"{self.release.name}-copy", pathlib.Path(os.environ["K8S_HOME"], "run/volumes")
+        volumes = self.field_of_all("pvc", "spec.volumeName")
+        create_storage_class(name, ["8Gi"] * len(volumes))
+        for number, volume in enumerate(volumes):
+            run("cp", "-aT", folder / volume, folder / f"{name}-{number}")
+            claim = {"namespace": name, "name": f"data-darter-{number}"}
+            run("kubectl", "patch", "pv", f"{name}-{number}", "-p", json.dumps({"spec": {"claimRef": claim}}))
+        with Release(name, self.release.values | {"persistence": {"storageClass": name}}) as copy, writing(self.release):
+            copy.apply()
+            copy.settle()
+
+
 class SingleVolume(WithVolumes, Growth):
     architecture = "single"
 
@@ -116,5 +130,5 @@ class GroupVolumes(WithVolumes, Growth, Replacement):
     architecture = "sentinel"
 
 
-class ClusterVolumes(WithVolumes, Growth, Replacement):
+class ClusterVolumes(WithVolumes, Copying, Growth, Replacement):
     architecture = "cluster"
