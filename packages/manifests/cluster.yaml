@@ -168,6 +168,9 @@ data:
     
     if [ -n "$password" ]; then
         export DARTER_PASSWORD_REQUIRED_BY=auth.enabled
+        if grep -Eiq '^\s*(requirepass|masterauth|primaryauth)\s' /etc/darter/server.conf; then
+            echo "A password in config overrides that of the Secret, which Jobs and other pods use. Remove it, unless they are equal" >&2
+        fi
         # The server checks only its own users. A Sentinel may answer some commands for everyone, but with all of them it reveals the password.
         if [ "$ARCHITECTURE" = sentinel ] && grep -Es "$default_user" /acl/sentinel.acl | grep -iw on | grep -iw nopass |
             grep -Eiq '\s(\+@all|allcommands)(\s+[^-[:space:]]\S*)*\s*$'; then
@@ -402,7 +405,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 67d1df1b0fb67596640aa1f7d224df22fce66ffc080f45c4ef974fb68592e670
+        darter/files: 158204c86394c32546fee66d42f0e7b6939cfc990f140e2bf75fb710a804d0b0
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

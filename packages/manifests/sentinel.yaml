@@ -169,6 +169,9 @@ data:
     
     if [ -n "$password" ]; then
         export DARTER_PASSWORD_REQUIRED_BY=auth.enabled
+        if grep -Eiq '^\s*(requirepass|masterauth|primaryauth)\s' /etc/darter/server.conf; then
+            echo "A password in config overrides that of the Secret, which Jobs and other pods use. Remove it, unless they are equal" >&2
+        fi
         # The server checks only its own users. A Sentinel may answer some commands for everyone, but with all of them it reveals the password.
         if [ "$ARCHITECTURE" = sentinel ] && grep -Es "$default_user" /acl/sentinel.acl | grep -iw on | grep -iw nopass |
             grep -Eiq '\s(\+@all|allcommands)(\s+[^-[:space:]]\S*)*\s*$'; then
@@ -328,7 +331,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 979207f0285345a015eea650a38095caeece2e78d095b8f5adbb8e5f260623f3
+        darter/files: d4ac299de1516f798b5f8fc70edf3d782255bd062f812a20eca07f1caff04ebd
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

@@ -145,6 +145,9 @@ data:
     
     if [ -n "$password" ]; then
         export DARTER_PASSWORD_REQUIRED_BY=auth.enabled
+        if grep -Eiq '^\s*(requirepass|masterauth|primaryauth)\s' /etc/darter/server.conf; then
+            echo "A password in config overrides that of the Secret, which Jobs and other pods use. Remove it, unless they are equal" >&2
+        fi
         # The server checks only its own users. A Sentinel may answer some commands for everyone, but with all of them it reveals the password.
         if [ "$ARCHITECTURE" = sentinel ] && grep -Es "$default_user" /acl/sentinel.acl | grep -iw on | grep -iw nopass |
             grep -Eiq '\s(\+@all|allcommands)(\s+[^-[:space:]]\S*)*\s*$'; then
@@ -235,7 +238,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 488cfc570c15d2810014634074af96275404677bd05e8f16e9136b76c88d75ea
+        darter/files: 9c5361182f0d8349cfdefe00b923f01a535635793eff34529315ae43eae29654
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
