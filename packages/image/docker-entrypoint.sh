@@ -286,6 +286,11 @@ if [ "$EUID" = 0 ] && [ -z "${SKIP_DROP_PRIVS:-}" ]; then
         as_user=()
     elif [ -z "${SKIP_FIX_PERMS:-}" ]; then
         give_to_redis /data
+        # Only root may be able to read a mounted configuration.
+        folder=${first_argument%/*}
+        if [[ -f $first_argument && ! -k $folder ]] && ! "${as_user[@]}" test -r "$first_argument" && has_only "$folder" "${first_argument##*/}"; then
+            give_to_redis "$folder"
+        fi
         # A directory that is shared, as /tmp, or has other files, as / or a mounted project, is not the server's own.
         if [[ ! $directory -ef /data && ! -k $directory ]] && has_only "$directory" appendonlydir '*.'{rdb,aof,conf,toml,acl,log}{,'.*'}; then
             give_to_redis "$directory"
