@@ -31,7 +31,8 @@ enable_links() {
 restart_units() {
     has_systemd || return 0
     reload_units
-    units=$(running_units "$@")
+    units=$({ running_units "$@"; [ ! -e "$failed_units" ] || cat "$failed_units"; } | sort -u)
+    rm -f "$failed_units"
     if [ -e "$start_mark" ]; then
         units=$({ echo "$units"; enable_links "$@"; } | sed 's|.*/||' | sort -u)
     fi
@@ -39,6 +40,7 @@ restart_units() {
     for unit in $units; do
         deb-systemd-invoke restart "$unit" && continue
         echo "$unit does not start. The reason is in its log file, or in: journalctl -u $unit" >&2
+        echo "$unit" >>"$failed_units"
         status=1
     done
     [ "$status" = 0 ] || exit "$status"
@@ -47,6 +49,7 @@ restart_units() {
 
 # stop_units NAME..
 stop_units() {
+    rm -f "$failed_units"
     for unit in $(running_units "$@"); do
         echo "Stopping $unit"
         deb-systemd-invoke stop "$unit"
@@ -55,6 +58,8 @@ stop_units() {
 
 # The arguments of postinst are the same for an upgrade and for an installation after a removal. Those of preinst differ.
 start_mark=/run/$DPKG_MAINTSCRIPT_PACKAGE.start-units
+# Lists the units whose restart has failed. They no longer run, but the next attempt must start them.
+failed_units=/run/$DPKG_MAINTSCRIPT_PACKAGE.failed-units
 
 request_start() {
     if has_systemd; then touch "$start_mark"; fi
