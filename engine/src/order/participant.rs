@@ -486,11 +486,28 @@ impl Participant {
     ) {
         let data_before = self.shard.limited_bytes();
         self.run_ops_here(block, first, count, turn);
+        if !self.locks.is_empty() && self.shard.has_memory_limit() {
+            self.note_unsettled(&block.ops[first], data_before);
+        }
         block.note_growth(
             first,
             self.shard.limited_bytes().saturating_sub(data_before),
         );
         block.ended = self.shard.meter.ended();
+    }
+
+    /// Ascribes the growth by an operation to its transaction, if that holds locks.
+    #[inline(never)]
+    fn note_unsettled(&mut self, op: &Op, data_before: u64) {
+        let holder = match op.kind {
+            OpKind::Undo(transaction) => Some(Holder(transaction.0)),
+            _ => holder_of(op),
+        };
+        if let Some(holder) = holder
+            && self.locks.position_of(holder).is_some()
+        {
+            self.shard.note_unsettled(holder.0, data_before);
+        }
     }
 
     fn run_ops_here(&mut self, block: &mut Block, first: usize, count: usize, turn: OpContext) {

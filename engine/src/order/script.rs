@@ -348,7 +348,13 @@ impl<'a> ScriptShard<'a> {
         let changes = self.shard.changes;
         let is_logged = self.shard.log.is_read;
         self.set_position();
+        let data_before = self.shard.limited_bytes();
         execute(self.shard, row, db, caller, self.now, args, out);
+        if self.shard.has_memory_limit()
+            && let Some(holder) = self.holder()
+        {
+            self.shard.note_unsettled(holder.0, data_before);
+        }
         if is_logged {
             if caller.readers() != Readers::ALL {
                 self.shard.log.keep_own_for(caller.readers());
@@ -360,6 +366,15 @@ impl<'a> ScriptShard<'a> {
             && uncommitted.is_open()
         {
             uncommitted.end(self.shard);
+        }
+    }
+
+    /// The holder of the script's locks. None for a script on one shard.
+    fn holder(&self) -> Option<Holder> {
+        match &self.reach {
+            Reach::Here(..) => None,
+            Reach::Declared(holder, ..) => Some(*holder),
+            Reach::Everything(..) => self.locks.holder_of_everything(),
         }
     }
 

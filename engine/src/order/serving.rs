@@ -437,6 +437,7 @@ impl Participant {
             self.serve_keys_of(Some(holder), place, now);
         }
         self.locks.withdraw(holder, next);
+        self.shard.settle_growth(holder.0);
         self.shard.waiting.locked_touched = 0;
     }
 

@@ -116,3 +116,35 @@ fn small_commands_do_not_hide_the_growth_of_a_large_one_in_their_run() {
     let bytes = data_bytes(&mut server, client);
     assert!(bytes < LIMIT + LIMIT / 8, "{bytes}");
 }
+
+#[test]
+fn the_data_of_a_transaction_evicts_only_if_it_stays() {
+    let script = "EVAL \"redis.call('setrange', '#', 8000000, 'x') \
+        for i = 1, 4 do redis.call('exists', 'a', 'b', 'c', 'd') end redis.call('LAST', '#')\"";
+    let exec =
+        "MULTI\r\nSETRANGE # 8000000 x\r\nSUNION e f g h\r\nSUNION e f g h\r\nLAST #\r\nEXEC";
+    for lines in [
+        format!("{script} 4 a b c d"),
+        format!("{script} 0"),
+        exec.into(),
+    ] {
+        let mut server = HandDriven::new(2, settings());
+        let client = server.connect();
+        server.ask(client, "CONFIG SET maxmemory-policy allkeys-lru");
+        server.ask(client, &pipeline(WRITES[0], 60));
+        for (last, key) in [("DEL", "a"), ("DEL", "b"), ("DEL", "c"), ("STRLEN", "d")] {
+            server.hang(Some(1));
+            server.ask(client, &lines.replace("LAST", last).replace('#', key));
+            for _ in 0..10 {
+                server.allow_one_tick(1);
+                server.pass(20);
+            }
+            server.hang(None);
+            server.pass(200);
+            let has_all = server
+                .ask(client, "INFO stats")
+                .contains("\nevicted_keys:0\r");
+            assert_eq!(has_all, last == "DEL", "{lines} with {last} {key}");
+        }
+    }
+}

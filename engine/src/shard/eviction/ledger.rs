@@ -23,6 +23,8 @@ const WEIGHT_PRECISION: u64 = 128;
 pub(super) struct Figures<T> {
     /// Memory of keys, values and their tables.
     pub bytes: T,
+    /// `bytes` without the growth of unfinished transactions.
+    pub settled_bytes: T,
     /// The part of `bytes` that belongs to protected keys.
     pub protected_bytes: T,
     /// Number of keys that may be evicted, with [`Among`] as the index.
@@ -115,6 +117,12 @@ impl Ledger {
         self.reserve + self.data_bytes()
     }
 
+    /// [`Ledger::used`] without the growth of unfinished transactions.
+    #[inline]
+    pub(super) fn settled(&self) -> u64 {
+        self.reserve + self.totals.sums.settled_bytes.load(Relaxed) + self.indexes.bytes()
+    }
+
     /// Makes eviction keep the data this many bytes below `maxmemory`.
     pub fn withhold(&self, bytes: u64) {
         self.withheld.store(bytes, Relaxed);
@@ -168,6 +176,10 @@ impl Ledger {
 
     /// Replaces the figures of a shard.
     pub(super) fn publish(&self, shard: ShardId, before: Figures<u64>, now: Figures<u64>) {
+        if now.settled_bytes != before.settled_bytes {
+            let change = now.settled_bytes.wrapping_sub(before.settled_bytes);
+            self.totals.sums.settled_bytes.fetch_add(change, Relaxed);
+        }
         if now.bytes != before.bytes {
             self.totals
                 .sums
@@ -259,6 +271,7 @@ mod tests {
         let (ledger, mut before) = (Ledger::new(1, 0), Figures::default());
         for (keys, weight) in [(1000, 1000), (1005, 1000), (1010, 1010), (1, 1), (0, 0)] {
             let now = Figures {
+                settled_bytes: 0,
                 bytes: 0,
                 protected_bytes: 0,
                 candidates: [keys; 2],

@@ -22,6 +22,7 @@ pub(super) mod sample;
 #[cfg(test)]
 mod tests;
 mod turn;
+mod unsettled;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -43,6 +44,7 @@ use crate::random::GOLDEN_STEP;
 use crate::time::UnixMillis;
 use adaptive::{Evidence, Worth};
 use ledger::Figures;
+use unsettled::Unsettled;
 
 /// Size in bytes up to which a value is left to eviction, however small the limit is.
 pub const SMALL_VALUE: u64 = 64 << 10;
@@ -85,6 +87,9 @@ pub(super) struct Eviction {
     is_congested: bool,
     /// Bytes that counted besides the published ones when the ledger was last read.
     others: u64,
+    /// The same without the growth of unfinished transactions.
+    settled_others: u64,
+    unsettled: Unsettled,
     /// The use that eviction has got down to, but at least the limit. After the limit was lowered, writers only wait for growth
     /// beyond this.
     reached: u64,
@@ -112,6 +117,8 @@ impl Eviction {
     pub(super) fn new(ledger: Arc<Ledger>, me: ShardId) -> Eviction {
         Eviction {
             others: ledger.used(),
+            settled_others: ledger.settled(),
+            unsettled: Unsettled::default(),
             next_request: u64::MAX / ledger.shards() as u64 * u64::from(me.0),
             ledger,
             me,
@@ -273,12 +280,12 @@ impl Shard {
     /// True if memory use exceeds the limit.
     #[inline]
     pub fn is_over_limit(&self) -> bool {
-        self.has_memory_limit() && self.used_memory() > self.limits.max_memory
+        self.has_memory_limit() && self.settled_memory() > self.limits.max_memory
     }
 
     /// True if memory is over the limit, and has grown since eviction has brought it lowest.
     pub fn is_eviction_behind(&self) -> bool {
-        self.is_over_limit() && self.used_memory() > self.eviction.reached
+        self.is_over_limit() && self.settled_memory() > self.eviction.reached
     }
 
     /// Decides whether a command that needs memory may run.
@@ -311,7 +318,7 @@ impl Shard {
         if policy == Policy::Never || !has_candidates() {
             // Memory is withheld at the cost of the cache only. A queue must have the room that it would have without one.
             if self.eviction.protection.is_some()
-                && self.used_memory().saturating_sub(ledger.withheld()) <= self.limits.max_memory
+                && self.settled_memory().saturating_sub(ledger.withheld()) <= self.limits.max_memory
             {
                 return if self.eviction.is_congested {
                     Room::Awaited
@@ -320,7 +327,7 @@ impl Shard {
                 };
             }
             // Expiry that never pauses must not keep writers from learning that memory is far too full.
-            let is_near = self.used_memory() - self.limits.max_memory <= overshoot;
+            let is_near = self.settled_memory() - self.limits.max_memory <= overshoot;
             match self.awaits_expiry()
                 || self.awaits_compression(Backlog::Small)
                 || is_near && self.has_newly_expired(self.command_time)
@@ -329,7 +336,7 @@ impl Shard {
                 false => Room::Exhausted,
             }
         } else if self.eviction.is_congested
-            || self.used_memory() > reached.saturating_add(overshoot)
+            || self.settled_memory() > reached.saturating_add(overshoot)
         {
             Room::Awaited
         } else {
@@ -347,7 +354,10 @@ impl Shard {
     pub fn read_ledger(&mut self) {
         let eviction = &mut self.eviction;
         let used = eviction.ledger.used();
-        eviction.others = used + eviction.ledger.withheld() - eviction.published.bytes;
+        let withheld = eviction.ledger.withheld();
+        eviction.others = used + withheld - eviction.published.bytes;
+        eviction.settled_others =
+            eviction.ledger.settled() + withheld - eviction.published.settled_bytes;
         let limit = self.limits.max_memory;
         let excess_garbage = eviction
             .ledger
@@ -364,7 +374,10 @@ impl Shard {
     #[inline]
     pub fn publish_growth(&mut self) {
         let (limit, published) = (self.limits.max_memory, self.eviction.published.bytes);
-        let change = self.data_bytes().abs_diff(published);
+        let settled_change = self
+            .settled_bytes()
+            .abs_diff(self.eviction.published.settled_bytes);
+        let change = self.data_bytes().abs_diff(published).max(settled_change);
         if limit == 0 && change < LARGEST_STEP {
             return;
         }
@@ -377,7 +390,7 @@ impl Shard {
         {
             self.publish();
         }
-        self.eviction.reached = self.eviction.reached.min(self.used_memory()).max(limit);
+        self.eviction.reached = self.eviction.reached.min(self.settled_memory()).max(limit);
     }
 
     /// Publishes the exact figures of this shard. Called periodically and for reports.
@@ -389,7 +402,7 @@ impl Shard {
     /// Lets writers go on while the present excess is evicted. Called when the limit has changed, or has not been in force.
     pub fn accept_excess(&mut self) {
         self.publish_memory();
-        self.eviction.reached = self.used_memory().max(self.limits.max_memory);
+        self.eviction.reached = self.settled_memory().max(self.limits.max_memory);
     }
 
     fn publish(&mut self) {
@@ -428,6 +441,7 @@ impl Shard {
         }
         Figures {
             bytes: self.data_bytes(),
+            settled_bytes: self.settled_bytes(),
             protected_bytes,
             candidates,
         }
@@ -457,7 +471,7 @@ impl Shard {
             return;
         }
         let (excess, among) = (
-            self.used_memory() - self.limits.max_memory,
+            self.settled_memory() - self.limits.max_memory,
             self.limits.eviction.among(),
         );
         let Eviction {

@@ -45,7 +45,7 @@ impl Shard {
             .saturating_sub(self.eviction.ledger.unprotected_bytes() / AHEAD);
         if self.has_memory_limit()
             && self.limits.eviction != Policy::Never
-            && self.used_memory() > target
+            && self.settled_memory() > target
         {
             let before = self.data_bytes();
             let victims = self.choose_victims(now, &may_go);
@@ -78,7 +78,7 @@ impl Shard {
                 true => spared.push(key.hash()),
                 false => self.evict(db, key),
             }
-            if self.used_memory() <= target
+            if self.settled_memory() <= target
                 || self.stats.compression_input >= most_compressed
                 || self.heavy_work >= heavy_end
             {

@@ -291,7 +291,7 @@ impl Shard {
     /// index that has filled the memory could otherwise not be built again after a restart.
     pub fn lacks_room_for_scans(&self) -> bool {
         self.room() == Room::Exhausted
-            && self.used_memory() - self.limits.max_memory > self.limits.max_memory / 16
+            && self.settled_memory() - self.limits.max_memory > self.limits.max_memory / 16
     }
 
     /// The share of a partition's slots that a scan has passed.
