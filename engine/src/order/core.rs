@@ -626,6 +626,7 @@ impl Core {
             watched_until: None,
             unread: Vec::new(),
             ran: 0,
+            work: 0,
             own: units.len(),
             units,
             linked: Linked::default(),
@@ -695,6 +696,7 @@ impl Core {
             debug_assert!(false, "an answer for a transaction that has ended");
             return;
         };
+        transaction.work = transaction.work.wrapping_add(took);
         if reply == REFUSED {
             transaction.is_refused = true;
         } else if part == TURN {

@@ -170,6 +170,13 @@ impl Core {
         self.run_under(exclusive, queue);
     }
 
+    /// Time in which shards have run commands under these locks since the last call, in the meter's unit.
+    pub fn take_work_under(&mut self, exclusive: Exclusive) -> u64 {
+        self.transactions
+            .get_mut(&exclusive.0)
+            .map_or(0, |transaction| std::mem::take(&mut transaction.work))
+    }
+
     /// Takes the position of the next command under these locks, for a command that runs outside the shards.
     pub fn take_position_under(&mut self, exclusive: Exclusive) -> Option<MessagePosition> {
         let unit = self.participant.locks.position_of(Holder(exclusive.0.0))?;

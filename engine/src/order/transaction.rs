@@ -354,6 +354,8 @@ pub(super) struct Transaction {
     pub unread: Vec<ShardId>,
     /// Number of commands that have run and were removed from `units`.
     pub ran: u32,
+    /// Time in which shards have run its operations, in the meter's unit.
+    pub work: u64,
     pub units: Vec<Unit>,
     pub stage: Stage,
     /// Number of units that the client requested. Later units are commands of blocked clients that the transaction

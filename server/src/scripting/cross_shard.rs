@@ -426,10 +426,16 @@ impl CoreScripts {
         context: &mut CoreContext,
         exclusive: Exclusive,
         run: &CrossShardRun,
-        waits: SuspendedScript,
+        mut waits: SuspendedScript,
         reply: Option<&[u8]>,
         borrowed: &mut dyn Borrowed,
     ) -> Step {
+        if run.is_undoable {
+            let work = context.engine.take_work_under(exclusive) as f64;
+            let nanos = work * context.process.instance.rate.nanos_per_unit();
+            let scripts = self.cross_shard.begun.len() as u32 + 1;
+            waits.end_wait(Duration::from_nanos(nanos as u64), scripts);
+        }
         let scripting = self.pool.clone();
         let mut pool = scripting.borrow_mut();
         match context

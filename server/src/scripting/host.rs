@@ -92,6 +92,10 @@ pub(super) struct RunContext {
     pub sampled_runs: u32,
     /// Start of the run, by [`uptime`].
     pub began: Duration,
+    /// The time of its last suspension, by [`uptime`].
+    pub suspended: Duration,
+    /// Time in which it has waited for the work of other clients.
+    pub delay: Duration,
     /// Statistics, ACL denials and MONITOR lines of the script, published when it has ended.
     pub traces: Traces,
     /// Set if a client runs MONITOR, or with `audit-log`.

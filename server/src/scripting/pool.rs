@@ -446,6 +446,8 @@ impl Pool {
             learns,
             sampled_runs,
             began,
+            suspended: began,
+            delay: Duration::ZERO,
             traces,
             observers: self.observers.clone(),
         });
@@ -708,7 +710,7 @@ impl ScriptRunner for Shared {
 
     fn go_on(&mut self, script_shard: &mut ScriptShard<'_>, out: &mut Vec<u8>) -> ScriptResult {
         let mut pool = self.0.borrow_mut();
-        let Some(waits) = pool.paused.take() else {
+        let Some(mut waits) = pool.paused.take() else {
             return ScriptResult::Ended;
         };
         if pool.process.scripting.busy.is_abandoned() {
@@ -716,6 +718,7 @@ impl ScriptRunner for Shared {
             pool.undo(waits);
             return ScriptResult::NeedsAllLocks;
         }
+        waits.end_wait(Duration::ZERO, 1);
         let step = pool.go_on(waits, None, script_shard);
         pool.settle(step, out)
     }
@@ -769,6 +772,14 @@ pub struct Called {
 }
 
 impl SuspendedScript {
+    /// Keeps the work of other clients out of the time of a script that lacks some locks. See [`RunContext::end_command`].
+    pub(super) fn end_wait(&mut self, work: Duration, scripts: u32) {
+        match self.pause {
+            Pause::Command(_) => self.context.end_command(work, scripts),
+            Pause::Long => self.context.end_pause(|_| Duration::ZERO),
+        }
+    }
+
     /// Approximate bytes of its Lua machine.
     pub(super) fn used_memory(&self) -> usize {
         self.running.used_memory()

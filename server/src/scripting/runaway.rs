@@ -1,7 +1,7 @@
 //! Decides whether a suspended script is slow or has to end, and tells the operator.
 
 use super::busy::{Busy, Kill, Origin, SlowScript};
-use super::host::RunContext;
+use super::host::{RunContext, uptime};
 use super::traces::Traces;
 use config::topic::scripting::Scripting;
 use engine::command::table::table;
@@ -10,6 +10,9 @@ use lua::Sha;
 use reports::records::identity::ClientIdentity;
 use runtime::clock::Instant;
 use std::time::Duration;
+
+/// Longest time for the way of a command to its shards and back. Beyond it they are busy with other clients.
+const MAX_HOP: Duration = Duration::from_millis(1);
 
 /// Reason why a script is ended before its time.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,6 +68,18 @@ impl TimeLimits {
 }
 
 impl RunContext {
+    /// Ends a suspension, of which only `own` counts towards the time limits.
+    pub(super) fn end_pause(&mut self, own: impl FnOnce(Duration) -> Duration) {
+        let pause = uptime().saturating_sub(self.suspended);
+        self.delay += pause.saturating_sub(own(pause));
+    }
+
+    /// Ends the wait for a command that took `work` on its shards. The hop counts too, as a runaway may consist of little else.
+    /// But the `scripts` of a core share their hops.
+    pub(super) fn end_command(&mut self, work: Duration, scripts: u32) {
+        self.end_pause(|pause| work.max((pause / scripts).min(MAX_HOP)));
+    }
+
     /// Publishes a script that has just been suspended, if it is slow. Returns the reason to end it now.
     pub(super) fn supervise(
         &mut self,
@@ -80,7 +95,8 @@ impl RunContext {
         {
             return Some(Ending::MemoryLimit);
         }
-        let elapsed = self.elapsed();
+        self.suspended = uptime();
+        let elapsed = self.suspended.saturating_sub(self.began + self.delay);
         let is_past = |limit: Option<Duration>| limit.is_some_and(|limit| elapsed >= limit);
         if !is_past(limits.first) {
             return None;

@@ -28,6 +28,7 @@ mod recorded_commands;
 mod references;
 mod refused_writes;
 mod runs;
+mod script_times;
 mod search;
 mod served_under_locks;
 mod snapshot_reservations;
