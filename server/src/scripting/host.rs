@@ -24,6 +24,7 @@ use engine::profile::request_len;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
+use engine::time::UnixMillis;
 use lua::{Answer, Call, Environment, Host, ScriptFlags, ScriptRandom};
 use reports::info::cpu::CpuTime;
 use reports::records::audit;
@@ -37,6 +38,11 @@ const HELD_ENTRY_BYTES: usize = 64;
 /// The clock of time slices.
 pub(super) fn uptime() -> Duration {
     Duration::from_nanos(runtime::clock::nanos())
+}
+
+/// The answer of TIME in a transaction whose lifetimes count from `now`. It stops at the end of that millisecond.
+pub(super) fn frozen_time(now: UnixMillis) -> Duration {
+    since_epoch().min(Duration::from_millis(now.0.max(0) as u64) + Duration::from_micros(999))
 }
 
 /// The environment of the server's Lua machines.

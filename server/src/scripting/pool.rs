@@ -8,7 +8,7 @@ use super::busy::{Kill, RunningFunction};
 use super::cache::Retention;
 use super::declared::{names_function, names_script};
 use super::digests::Digests;
-use super::host::{RunContext, environment, uptime};
+use super::host::{RunContext, environment, frozen_time, uptime};
 use super::learned_keys::{KeyRecorder, LearnedKeys};
 use super::permissions::Permissions;
 use super::restrictions::{ExecRefusals, Restrictions, lack_of_memory};
@@ -440,7 +440,7 @@ impl Pool {
             has_time_limit: self.settings.scripting.time_limit > 0,
             held_bytes: 0,
             slow: None,
-            time: None,
+            time: exec.map(|_| frozen_time(script_shard.now())),
             key_recorder: (learns || sampled_runs > 0)
                 .then(|| KeyRecorder::of(&OwnedArgs::copy(&words))),
             learns,

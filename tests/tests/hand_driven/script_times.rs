@@ -36,3 +36,12 @@ fn the_time_limit_ends_a_loop_of_hops() {
     let reply = ask_slowly(5, &line);
     assert!(reply.contains("script-time-limit"), "{reply}");
 }
+
+#[test]
+fn time_stands_still_for_the_scripts_of_a_transaction() {
+    let lifetime = "redis.call('set', 'k', 1, 'px', 9000) local now = redis.call('time') \
+        return redis.call('pexpiretime', 'k') - now[1] * 1000 - math.floor(now[2] / 1000)";
+    let lines = format!("MULTI\r\nEVAL \"{WRITES}\" 0\r\nEVAL \"{lifetime}\" 0\r\nEXEC");
+    let replies = ask_slowly(0, &lines);
+    assert!(replies.ends_with(":9000\r\n"), "{replies}");
+}
