@@ -289,6 +289,17 @@ class TimeSeries(WithServers):
             other.ask("CLIENT", "KILL", "TYPE", "normal")
             other.ask("DEL", "state")
 
+    def test_retention_frees_chunks_in_any_order_of_samples(self) -> None:
+        node = self.server("")
+        link = self.connect(node)
+        for form in ["compressed", "uncompressed"]:
+            for batch in [1, 2, 4, 16]:
+                key = f"{form}{batch}"
+                node.ask("TS.CREATE", key, "RETENTION", 20, "CHUNK_SIZE", 128, "ENCODING", form)
+                pipeline(link, [f"TS.ADD {key} {time ^ (batch - 1)} {time / 7}" for time in range(1600)])
+                info = node.ask("TS.INFO", key)
+                self.assertLess(info[info.index("chunkCount") + 1], 16, key)
+
     def test_memory_follows_retention_and_eviction(self) -> None:
         node = self.server("--maxmemory 2mb --maxmemory-policy allkeys-lru")
         node.ask("TS.CREATE", "recent", "RETENTION", 1000)

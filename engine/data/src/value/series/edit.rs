@@ -88,6 +88,11 @@ impl Series {
             return;
         }
         self.insert_chunk(Chunk::new(sample, tuning.form));
+        self.trim();
+    }
+
+    /// Removes the chunks before the retention. To be called whenever a chunk may have been added.
+    fn trim(&mut self) {
         while let Some(oldest) = self.closed.ceiling(0)
             && oldest.value.head().last.time < self.retention_start()
         {
@@ -119,6 +124,7 @@ impl Series {
             Err(at) => samples.insert(at, sample),
         }
         self.replace_chunk(chunk.head().first.time, &samples);
+        self.trim();
         Ok(())
     }
 
