@@ -147,6 +147,30 @@ impl Cursor {
         )
     }
 
+    /// The oldest sample in a span that is not NaN.
+    pub(crate) fn first_number_in(
+        &mut self,
+        chunks: &dyn Chunks,
+        mut span: Span,
+    ) -> Done<Option<Sample>> {
+        loop {
+            match self.first_in(chunks, span)? {
+                Some(sample) if sample.value.is_nan() => span = span.after(sample.time),
+                found => return Ok(found),
+            }
+        }
+    }
+
+    /// The newest sample in a span that is not NaN.
+    pub fn last_number_in(&mut self, chunks: &dyn Chunks, mut span: Span) -> Done<Option<Sample>> {
+        loop {
+            match self.last_in(chunks, span)? {
+                Some(sample) if sample.value.is_nan() => span = span.before(sample.time),
+                found => return Ok(found),
+            }
+        }
+    }
+
     /// Adds the samples that the first chunk of a span has in it. Returns the rest of the span.
     pub(crate) fn fold_chunk(
         &mut self,

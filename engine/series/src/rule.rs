@@ -55,7 +55,23 @@ impl Rule {
         self.result(&bucket)
     }
 
-    /// Takes the newest sample of the source, which follows `previous`.
+    /// For `twa`: completes the bucket of the number `last` if a NaN has closed it. `next` is the following number.
+    pub fn bridge(
+        &self,
+        open: &OpenBucket,
+        last: Sample,
+        next: Sample,
+        source: &dyn Chunks,
+        cursor: &mut Cursor,
+    ) -> Done<Option<Output>> {
+        if self.aggregator != Aggregator::Twa || last.time >= open.span.from {
+            return Ok(None);
+        }
+        let bucket = self.sum(self.grid.bucket(last.time), source, cursor)?;
+        Ok(self.close(bucket, Some(next)).map(Output::Revised))
+    }
+
+    /// Takes the newest sample of the source. If it is a number, `twa` needs the `previous` number.
     pub fn append(
         &self,
         open: &mut Option<OpenBucket>,
@@ -65,7 +81,13 @@ impl Rule {
         if let Some(bucket) = open
             && sample.time <= bucket.span.to
         {
+            let is_first = bucket.totals.count == 0;
             bucket.totals.add(sample);
+            if is_first && self.aggregator == Aggregator::Twa {
+                let start = bucket.span.from;
+                let before = previous.filter(|previous| previous.time < start);
+                bucket.totals.extend_back(before, start);
+            }
             return None;
         }
         let mut next = OpenBucket {
@@ -91,9 +113,9 @@ impl Rule {
         while !unread.is_empty() {
             unread = cursor.fold_chunk(source, unread, detail, &mut totals)?;
         }
-        if self.aggregator == Aggregator::Twa {
+        if self.aggregator == Aggregator::Twa && totals.count > 0 {
             totals.extend_back(
-                cursor.last_in(source, source.retained().before(span.from))?,
+                cursor.last_number_in(source, source.retained().before(span.from))?,
                 span.from,
             );
         }
@@ -136,7 +158,11 @@ impl Rule {
         {
             if newest.is_some_and(|newest| span.from < newest.from) {
                 let bucket = self.sum(span, source, cursor)?;
-                let next = cursor.first_in(source, Span::ALL.after(span.to))?;
+                let next = if self.aggregator == Aggregator::Twa && bucket.totals.count > 0 {
+                    cursor.first_number_in(source, Span::ALL.after(span.to))?
+                } else {
+                    None
+                };
                 outputs.push(
                     self.close(bucket, next)
                         .map_or(Output::Removed(Span::at(span.from)), Output::Revised),

@@ -300,6 +300,15 @@ class TimeSeries(WithServers):
                 info = node.ask("TS.INFO", key)
                 self.assertLess(info[info.index("chunkCount") + 1], 16, key)
 
+    def test_rules_skip_nan_as_ranges_do(self) -> None:
+        link, dice = self.connect(self.server("")), random.Random(SEED)
+        for name in [*AGGREGATORS, "twa"]:
+            lines = [f"TS.CREATE {name} CHUNK_SIZE 48", f"TS.CREATE to{name}", f"TS.CREATERULE {name} to{name} AGGREGATION {name} 10"]
+            lines += [f"TS.ADD {name} {time} {dice.choice(['nan', dice.randrange(99)])}" for time in sorted(dice.sample(range(900), 250))]
+            lines += [f"TS.ADD {name} 1000 1", f"TS.RANGE {name} 0 999 AGGREGATION {name} 10", f"TS.RANGE to{name} - +"]
+            *_, computed, stored = pipeline(link, lines)
+            self.assertTrue(is_close(stored, [[time, float(value)] for time, value in computed]), (name, stored, computed))
+
     def test_memory_follows_retention_and_eviction(self) -> None:
         node = self.server("--maxmemory 2mb --maxmemory-policy allkeys-lru")
         node.ask("TS.CREATE", "recent", "RETENTION", 1000)

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use series::aggregate::Aggregator;
 use series::chunk::{Chunk, pack};
 use series::cursor::{Chunks, Cursor, StoredChunk};
 use series::rule::Output;
@@ -77,7 +78,39 @@ impl Series {
     pub fn may_write_targets(&self, time: u64) -> bool {
         self.buckets.iter().any(|bucket| {
             !self.is_newest(time) || bucket.as_ref().is_some_and(|bucket| bucket.span.to < time)
-        })
+        }) || self.awaits_number()
+    }
+
+    /// True if a `twa` rule has to draw a line across the NaNs at the end.
+    #[inline]
+    fn awaits_number(&self) -> bool {
+        self.newest().is_some_and(|newest| newest.value.is_nan())
+            && self
+                .settings
+                .rules()
+                .iter()
+                .any(|rule| rule.aggregator == Aggregator::Twa)
+    }
+
+    /// Completes the buckets that have waited for the number `next`. Returns the number before it.
+    #[cold]
+    fn bridge(&self, next: Sample, compacted: &mut Vec<Compacted>) -> Done<Option<Sample>> {
+        let mut cursor = Cursor::default();
+        let Some(last) = cursor.last_number_in(self, self.retained())? else {
+            return Ok(None);
+        };
+        for (rule, bucket) in self.settings.rules().iter().zip(&self.buckets) {
+            if let Some(open) = bucket
+                && rule.grid.bucket(last.time).from >= self.retention_start()
+                && let Some(output) = rule.bridge(open, last, next, self, &mut cursor)?
+            {
+                compacted.push(Compacted {
+                    target: rule.target.clone(),
+                    output,
+                });
+            }
+        }
+        Ok(Some(last))
     }
 
     fn append(&mut self, sample: Sample) {
@@ -176,9 +209,13 @@ impl Series {
             changed.store(sample, policy)?;
             return self.revise(changed, Span::at(sample.time));
         }
-        let previous = self.newest();
-        self.store(sample, policy)?;
         let mut compacted = Vec::new();
+        let previous = if self.awaits_number() && !sample.value.is_nan() {
+            self.bridge(sample, &mut compacted)?
+        } else {
+            self.newest()
+        };
+        self.store(sample, policy)?;
         for (rule, bucket) in self.settings.rules().iter().zip(&mut self.buckets) {
             if let Some(output) = rule.append(bucket, previous, sample) {
                 compacted.push(Compacted {
