@@ -229,3 +229,30 @@ fn the_sign_of_a_number_is_a_part_of_its_term() {
         }
     }
 }
+
+#[test]
+fn a_decimal_number_is_one_clause() {
+    let documents = [
+        r#"{"t":"python 3\\.14 \\-2\\.5"}"#,
+        r#"{"t":"part 3 1e","o":"14 pages 5"}"#,
+        r#"{"t":"python 2.5"}"#,
+        r#"{"t":"python 3.14 1e-5"}"#,
+    ];
+    let data = &mut index_of("$.t AS t TEXT $.o AS o TEXT", &documents);
+    for dialect in [1, 2] {
+        for (query, expected) in [
+            ("@t:3.14", "0 3"),
+            ("@t:3.14*", "0 3"),
+            ("python 3.14", "0 3"),
+            ("python -@t:3.14", "2"),
+            ("2.5|3.14", "0 2 3"),
+            ("-2.5", "0"),
+            ("@t:1e-5", "3"),
+        ] {
+            let line = format!("`{query}` DIALECT {dialect}");
+            let mut names = keys(&ask(data, Request::Search, &line));
+            names.sort();
+            assert_eq!(names.join(" "), expected, "{line}");
+        }
+    }
+}

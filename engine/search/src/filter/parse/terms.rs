@@ -162,9 +162,11 @@ impl<'a> Parser<'a> {
         }
         let mut all = Operands::default();
         // As in Redis, a parameter is never left out, or its value could widen a filter.
-        if is_parameter || !self.is_left_out(&word) {
-            all.add(self.expanded(word)?);
-        }
+        all.add(if is_parameter {
+            self.expanded(word)?
+        } else {
+            self.word_clause(word)?
+        });
         while self.reading.dialect == 1
             && self.peek().is_some()
             && let end = word_end(self.text, self.at)
@@ -172,11 +174,53 @@ impl<'a> Parser<'a> {
             && self.text.get(end) != Some(&b'*')
         {
             let word = self.normal_word()?;
-            if !self.is_left_out(&word) {
-                all.add(self.expanded(word)?);
-            }
+            all.add(self.word_clause(word)?);
         }
         Ok(all_of(all, self.reading.proximity))
+    }
+
+    /// The clause of a word that has just been read. A number such as `3.14` or `1e-5` goes on, and is one term, as in Redis. It
+    /// also finds the words into which a document without backslashes splits it.
+    fn word_clause(&mut self, mut word: Vec<u8>) -> Parsed {
+        let mut last_part = 0;
+        while continues_number(&word[last_part..], self.rest()) {
+            word.push(self.text[self.at]);
+            self.at += 1;
+            last_part = word.len();
+            word.extend(self.normal_word()?);
+        }
+        if last_part == 0 {
+            return if self.is_left_out(&word) {
+                Ok(None)
+            } else {
+                self.expanded(word)
+            };
+        }
+        let scope = self.text_scope();
+        let is_prefix = self.take_adjacent("*");
+        let mut parts = Operands::default();
+        // The words of a split number have lost its sign.
+        if !word.starts_with(b"-") {
+            if is_prefix {
+                parts.add(self.phrase(&word[..last_part])?);
+                parts.add(Some(self.affix(
+                    scope,
+                    word[last_part..].to_vec(),
+                    false,
+                    true,
+                )?));
+            } else {
+                parts.add(self.phrase(&word)?);
+            }
+        }
+        let mut forms = Operands::default();
+        forms.add(all_of(parts, None));
+        forms.add(if is_prefix {
+            Some(self.affix(scope, word, false, true)?)
+        } else {
+            self.expanded(word)?
+        });
+        Ok(forms.join(Clause::Or))
     }
 
     fn is_left_out(&self, word: &[u8]) -> bool {
@@ -385,6 +429,17 @@ impl<'a> Parser<'a> {
         }
         self.cut(end)
     }
+}
+
+/// True if `rest` begins with the fraction or the signed exponent of a number whose last word is `part`.
+fn continues_number(part: &[u8], rest: &[u8]) -> bool {
+    let part = part.strip_prefix(b"-").unwrap_or(part);
+    let digits = match rest {
+        [b'.', b'0'..=b'9', ..] => part,
+        [b'-' | b'+', b'0'..=b'9', ..] => part.strip_suffix(b"e").unwrap_or_default(),
+        _ => return false,
+    };
+    !digits.is_empty() && digits.iter().all(u8::is_ascii_digit)
 }
 
 /// As in Redis, any white space without a backslash between the words of a tag stands for one blank.
