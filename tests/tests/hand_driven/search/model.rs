@@ -103,7 +103,7 @@ impl Dice {
                     .any(|it| test(it))
             })
         };
-        match self.below(14) {
+        match self.below(15) {
             0 => (
                 format!("@t:{word}"),
                 Box::new(move |it| {
@@ -143,6 +143,14 @@ impl Dice {
             10 => (format!("@t:(@u:{word})"), Box::new(|_| false)),
             11 => ("(-2020)".into(), Box::new(|_| false)),
             12 => ("(2020)".into(), in_text(|word| word == "2020")),
+            13 => (
+                "@t:2020.2020".into(),
+                Box::new(|document| {
+                    words(document, "t")
+                        .windows(2)
+                        .any(|pair| pair == ["2020"; 2])
+                }),
+            ),
             _ => (
                 format!("@v:[VECTOR_RANGE {low} $q]"),
                 Box::new(move |it| distance(it).is_some_and(|it| it <= low)),
