@@ -26,7 +26,7 @@ const fn row(head: Head, arity: Arity, flags: Flags, handler: Handler, docs: Doc
 }
 
 pub(super) const SUGADD: Command = row(
-    Head::write("ft.sugadd", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_by_copy(
+    Head::write("ft.sugadd", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(
         Some(|args, _| addition(args).map(drop)),
     )),
     Arity::AtLeast(4),
@@ -70,7 +70,7 @@ pub(super) const SUGGET: Command = row(
 
 pub(super) const SUGDEL: Command = row(
     Head::write("ft.sugdel", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
+        undo: Undo::InPlace,
         removes: Removes::OnePerArgument,
         check: None,
     }),
@@ -131,6 +131,7 @@ fn add(
         .get(text)
         .map(|it| (it.score, it.payload.to_vec()))
         .unwrap_or_default();
+    all.keep_suggestion(text);
     all.put(Suggestion {
         text,
         score: if increments { before + score } else { score },
@@ -151,6 +152,7 @@ fn delete(
         .filter(|it| it.get(args.at(2)).is_some());
     reply.integer(found.is_some().into());
     if let Some(mut all) = found {
+        all.keep_suggestion(args.at(2));
         all.remove(args.at(2));
         all.commit(Event::module("ft.sugdel"));
     }

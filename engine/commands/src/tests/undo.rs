@@ -241,7 +241,7 @@ fn undone_commands_leave_the_former_state() {
     let seeds = std::env::var("UNDO_SEEDS").map_or(40, |seeds| seeds.parse().unwrap());
     let mut kinds = BTreeSet::new();
     (0..seeds).for_each(|seed| run_seed(seed, &mut kinds));
-    assert_eq!(kinds.len(), 18, "each kind of step is undone: {kinds:?}");
+    assert_eq!(kinds.len(), 20, "each kind of step is undone: {kinds:?}");
 }
 
 /// A shard in which each key of [`COMMANDS`] holds a value that is too large to be copied.

@@ -12,7 +12,7 @@ use engine::value::vector_set::{DEFAULT_DEGREE, Quantization, VectorSet};
 const MAX_PROJECTION: usize = 1 << 24;
 
 pub(super) const VADD: Command = row(
-    Head::write("vadd", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_by_copy(Some(
+    Head::write("vadd", Needs::Value, Route::ByKey).effect(WriteEffect::keeps_key_in_place(Some(
         |args, _| Addition::parse(args).map(drop),
     ))),
     Arity::AtLeast(5),
@@ -53,7 +53,7 @@ pub(super) const VADD: Command = row(
 
 pub(super) const VREM: Command = row(
     Head::write("vrem", Needs::Value, Route::ByKey).effect(WriteEffect {
-        undo: Undo::Copy,
+        undo: Undo::InPlace,
         removes: Removes::OnePerArgument,
         check: None,
     }),
@@ -73,7 +73,7 @@ pub(super) const VREM: Command = row(
 
 pub(super) const VSETATTR: Command = row(
     Head::write("vsetattr", Needs::Value, Route::ByKey)
-        .effect(WriteEffect::keeps_key_by_copy(None)),
+        .effect(WriteEffect::keeps_key_in_place(None)),
     Arity::Exactly(4),
     Flags::WRITE.union(Flags::FAST),
     |context, args, reply| {
@@ -184,10 +184,12 @@ fn add(
     }
     addition.check(&set)?;
     let vector = vector(set.form(), addition.numbers)?;
-    reply.boolean(set.add(addition.name, vector, addition.width));
-    if let Some(attributes) = addition.attributes {
-        set.describe(addition.name, attributes);
-    }
+    set.change_element(addition.name, |set| {
+        reply.boolean(set.add(addition.name, vector, addition.width));
+        if let Some(attributes) = addition.attributes {
+            set.describe(addition.name, attributes);
+        }
+    });
     set.commit(Event::module("vadd"));
     Ok(())
 }
@@ -206,7 +208,7 @@ fn change(
         .filter(|set| set.find(args.at(2)).is_some());
     reply.boolean(found.is_some());
     if let Some(mut set) = found {
-        change(&mut set);
+        set.change_element(args.at(2), change);
         set.commit(Event::module(event));
     }
     Ok(())

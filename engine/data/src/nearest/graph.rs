@@ -7,6 +7,8 @@
 //! - If a node links to another in a layer, that one has the layer, and links back.
 //! - No node links to itself, or twice to the same node in one layer.
 
+use std::collections::BTreeMap;
+
 use super::fetch::fetch_nodes;
 use super::{Near, Space, Walk};
 use crate::defrag::Mover;
@@ -84,6 +86,25 @@ pub struct Graph {
     entry: Option<u32>,
     /// Number of links, counted at both ends.
     ends: usize,
+    /// Set during a change that may be undone.
+    journal: Option<Box<Journal>>,
+}
+
+/// The parts of a graph before a change.
+#[derive(Clone, Debug)]
+pub(crate) struct Journal {
+    entry: Option<u32>,
+    ends: usize,
+    /// The links of the changed nodes; vacant for new ones.
+    links: BTreeMap<u32, Links>,
+}
+
+impl Journal {
+    /// Approximate memory in bytes.
+    pub(crate) fn allocated(&self) -> usize {
+        let bytes = |links: &Links| 2 * size_of::<Links>() + size_of_val(links.layer(0));
+        size_of::<Self>() + self.links.values().map(bytes).sum::<usize>()
+    }
 }
 
 /// A link that a new node is to get.
@@ -127,6 +148,7 @@ impl Graph {
             nodes: IdSet::default(),
             entry: None,
             ends: 0,
+            journal: None,
         }
     }
 
@@ -346,7 +368,44 @@ impl Graph {
         self.links(id).layer(layer).len() < self.room(layer)
     }
 
+    /// Saves the parts that change until [`Graph::end_journal`].
+    pub(crate) fn begin_journal(&mut self) {
+        self.journal = Some(Box::new(Journal {
+            entry: self.entry,
+            ends: self.ends,
+            links: BTreeMap::new(),
+        }));
+    }
+
+    pub(crate) fn end_journal(&mut self) -> Journal {
+        *self.journal.take().expect("the journal has begun")
+    }
+
+    /// Reverses a change. Invariant: all later ones have been reversed.
+    pub(crate) fn rewind(&mut self, journal: Journal) {
+        for (id, links) in journal.links {
+            if links.is_vacant() {
+                self.nodes.remove(id);
+                self.links.remove(id);
+            } else {
+                self.nodes.insert(id);
+                *self.links.at(id) = links;
+            }
+        }
+        self.entry = journal.entry;
+        self.ends = journal.ends;
+    }
+
+    /// To be called before the links of a node change.
+    fn keep(&mut self, id: u32) {
+        if let Some(journal) = &mut self.journal {
+            let links = self.links.get(id).unwrap_or(&NO_LINKS);
+            journal.links.entry(id).or_insert_with(|| links.clone());
+        }
+    }
+
     fn add_node(&mut self, id: u32, links: Links) {
+        self.keep(id);
         if self.entry.is_none() || links.level() > self.level() {
             self.entry = Some(id);
         }
@@ -451,6 +510,7 @@ impl Graph {
 
     fn link(&mut self, one: u32, other: u32, layer: usize) {
         for (from, to) in [(one, other), (other, one)] {
+            self.keep(from);
             let links = self.links.at(from).layer_mut(layer);
             debug_assert!(from != to && !links.contains(&to));
             if links.len() == links.capacity() {
@@ -463,6 +523,7 @@ impl Graph {
 
     fn unlink(&mut self, one: u32, other: u32, layer: usize) {
         for (from, to) in [(one, other), (other, one)] {
+            self.keep(from);
             let links = self.links.at(from).layer_mut(layer);
             links.retain(|linked| *linked != to);
             if links.capacity() > links.len() + 2 * GROWTH {
@@ -477,6 +538,7 @@ impl Graph {
         if !self.nodes.remove(id) {
             return;
         }
+        self.keep(id);
         let (links, mut highest) = (self.links(id).clone(), None);
         for layer in 0..=links.level() {
             let others = links.layer(layer);

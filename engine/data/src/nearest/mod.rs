@@ -9,6 +9,7 @@ mod walk;
 
 pub use distance::{Scalar, differing_bits};
 pub use fetch::{SIDE_BY_SIDE, fetch_vectors};
+pub(crate) use graph::Journal;
 pub use graph::{Graph, Insertion, Links};
 pub use walk::{Near, Walk};
 

@@ -21,6 +21,8 @@ use crate::value::stream::Stream;
 use crate::value::stream::id::StreamId;
 use crate::value::stream::producers::Change;
 use crate::value::stream::trim::{Keep, Precision};
+use crate::value::suggestions::Suggestions;
+use crate::value::vector_set::VectorSet;
 
 /// The record, for steps on the key of a guard.
 struct Steps<'a> {
@@ -126,6 +128,35 @@ impl Guard<'_, SortedSet> {
         let removed = self.take_ranks(ranks);
         if let Some((_, mut steps)) = self.steps(|_| true) {
             steps.push_removed([Former::Removed(removed)]);
+        }
+    }
+}
+
+impl Guard<'_, VectorSet> {
+    /// Runs a change that concerns only the element `name`, and saves that with the changed links.
+    pub fn change_element(&mut self, name: &[u8], change: impl FnOnce(&mut VectorSet)) {
+        let is_recorded = self.steps(|set| set.len() > 1).is_some();
+        let set: &mut VectorSet = self;
+        if !is_recorded {
+            return change(set);
+        }
+        let former = Box::new(set.record(name, change));
+        if let Some((_, mut steps)) = self.steps(|_| true) {
+            let name = steps.record.store(name);
+            steps.push(Former::Vector(name, former));
+        }
+    }
+}
+
+impl Guard<'_, Suggestions> {
+    /// Saves a suggestion that is about to be set or removed.
+    pub fn keep_suggestion(&mut self, text: &[u8]) {
+        if let Some((all, mut steps)) = self.steps(|all| all.len() > 1) {
+            let former = all
+                .get(text)
+                .map(|former| (former.score, steps.record.store(former.payload)));
+            let text = steps.record.store(text);
+            steps.push(Former::Suggestion(text, former));
         }
     }
 }

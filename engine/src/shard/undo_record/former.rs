@@ -20,6 +20,8 @@ use crate::value::stream::id::StreamId;
 use crate::value::stream::node::Node;
 use crate::value::stream::producers::Change;
 use crate::value::stream::rollback::Mark;
+use crate::value::suggestions::{Suggestion, Suggestions};
+use crate::value::vector_set::{FormerElement, VectorSet};
 use crate::value::{NewValue, ValueMut};
 
 /// A time at which no field has expired.
@@ -59,6 +61,10 @@ pub(in crate::shard) enum Former {
     Nodes(Excerpt),
     /// The counters of a Bloom filter, and bytes of its last bitmap.
     Bits(Box<bloom::Mark>),
+    /// An element of a vector set, with its name.
+    Vector(Stored, Box<FormerElement>),
+    /// The text of a suggestion, with score and payload.
+    Suggestion(Stored, Option<(f32, Stored)>),
     /// The counters and the end of a stream.
     Mark(Mark),
     /// A node of a stream, with its first id.
@@ -80,6 +86,7 @@ impl Former {
             Former::Removed(members) => members.allocated(),
             Former::Nodes(excerpt) => excerpt.allocated(),
             Former::Bits(mark) => mark.allocated(),
+            Former::Vector(_, former) => FormerElement::allocated(former),
             Former::Node(_, node) => node.allocated(),
             Former::Group(_, Some(group)) => group.allocated(),
             _ => 0,
@@ -161,6 +168,21 @@ impl Former {
             (Former::Bits(mark), value) => bloom::Bloom::of_mut(value)
                 .expect("the mark is from a Bloom filter")
                 .rewind(&mark),
+            (Former::Vector(name, former), value) => VectorSet::of_mut(value)
+                .expect("the element is from a vector set")
+                .restore(&stored[name], *former),
+            (Former::Suggestion(text, former), value) => {
+                let all = Suggestions::of_mut(value).expect("the text is from a dictionary");
+                let text = &stored[text];
+                match former {
+                    Some((score, payload)) => all.put(Suggestion {
+                        text,
+                        score,
+                        payload: &stored[payload],
+                    }),
+                    None => all.remove(text),
+                }
+            }
             (part, ValueMut::Stream(stream)) => part.restore_in_stream(stream, stored),
             (part, _) => unreachable!("{part:?} was saved from a value of another type"),
         }

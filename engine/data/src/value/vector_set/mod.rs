@@ -9,7 +9,7 @@ use std::ops::Bound;
 use super::collection::Collection;
 use crate::defrag::Mover;
 use crate::ids::Roster;
-use crate::nearest::{Graph, Links, Space};
+use crate::nearest::{Graph, Journal, Links, Space};
 use crate::table::hash::{HashSeed, hash};
 use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
@@ -85,6 +85,20 @@ pub enum Piece<'a> {
     Begin(usize),
     /// One of them.
     Node(Node<'a>),
+}
+
+/// An element and the links around it, before a change.
+#[derive(Debug)]
+pub struct FormerElement {
+    element: Option<Element>,
+    journal: Journal,
+}
+
+impl FormerElement {
+    /// Approximate memory in bytes.
+    pub fn allocated(&self) -> usize {
+        self.element.as_ref().map_or(0, Element::allocated) + self.journal.allocated()
+    }
 }
 
 /// The value of a key of the type `vectorset`.
@@ -214,11 +228,37 @@ impl VectorSet {
 
     /// Removes an element.
     pub fn remove(&mut self, name: &[u8]) -> Option<Element> {
-        let (id, element) = self.elements.roster.remove(name)?;
+        let (id, element) = self.leave(name)?;
         self.graph.remove(id, &self.elements);
+        Some(element)
+    }
+
+    fn leave(&mut self, name: &[u8]) -> Option<(u32, Element)> {
+        let (id, element) = self.elements.roster.remove(name)?;
         self.bytes -= element.allocated();
         self.described -= usize::from(!element.attributes.is_empty());
-        Some(element)
+        Some((id, element))
+    }
+
+    /// Runs a change that concerns only the element `name`, and returns the means to undo it.
+    pub fn record(&mut self, name: &[u8], change: impl FnOnce(&mut Self)) -> FormerElement {
+        let element = self.find(name).map(|node| node.element.clone());
+        self.graph.begin_journal();
+        change(self);
+        FormerElement {
+            element,
+            journal: self.graph.end_journal(),
+        }
+    }
+
+    /// Reverses a change. Invariant: all later ones have been reversed.
+    pub fn restore(&mut self, name: &[u8], former: FormerElement) {
+        self.leave(name);
+        if let Some(element) = former.element {
+            // It gets its former id, as the roster reuses the last freed one first.
+            self.enter(name, element);
+        }
+        self.graph.rewind(former.journal);
     }
 
     /// Replaces the attributes of an element, if it exists.
