@@ -256,6 +256,11 @@ fn shard_with_large_values() -> Shard {
             run(&mut shard, &format!("SADD S{key} {n}"));
             run(&mut shard, &format!("ZADD Z{key} {n} {n}"));
             run(&mut shard, &format!("XADD X{key} 1-{n} f v"));
+            run(
+                &mut shard,
+                &format!("VADD V{key} VALUES 2 {n} 99 {n} EF 16"),
+            );
+            run(&mut shard, &format!("FT.SUGADD U{key} {n} {n} PAYLOAD {n}"));
         }
         run(&mut shard, &format!("XGROUP CREATE X{key} G0 0"));
         run(
@@ -287,6 +292,29 @@ fn changes_in_place_copy_no_large_value() {
         }
         shard.roll_back(record);
     }
+    assert_eq!(state(&shard), before);
+}
+
+#[test]
+fn long_scripts_on_large_vector_sets_and_dictionaries_are_undone() {
+    let (mut shard, mut random) = (shard_with_large_values(), Random::new(1));
+    let before = state(&shard);
+    shard.begin_recording(None);
+    for _ in 0..100 {
+        for pattern in [
+            "VADD V VALUES 2 I I E EF 16",
+            "VREM V E",
+            "VSETATTR V E E",
+            "FT.SUGADD U E N PAYLOAD E",
+            "FT.SUGDEL U E",
+        ] {
+            let line = fill(pattern, &mut random);
+            assert!(run_recorded(&mut shard, NOW, &line), "{line}");
+        }
+    }
+    let record = shard.end_recording().unwrap();
+    assert_eq!(record.whole_values().count(), 0);
+    shard.roll_back(record);
     assert_eq!(state(&shard), before);
 }
 
