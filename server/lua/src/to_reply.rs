@@ -117,7 +117,9 @@ impl ReplyEncoder<'_> {
         let line = self.stack.bytes(-1).unwrap_or_default();
         let mut encoded = Vec::with_capacity(line.len() + 3);
         encoded.push(if name == Name::Err { b'-' } else { b'+' });
-        encoded.extend(line.iter().map(|byte| match byte {
+        // Redis reads the line as a C string.
+        let text = line.iter().take_while(|byte| **byte != 0);
+        encoded.extend(text.map(|byte| match byte {
             b'\r' | b'\n' => b' ',
             other => *other,
         }));

@@ -48,6 +48,17 @@ fn eval(client: &mut Client, script: &str, keys: &[&str], args: &[&str]) -> Repl
 const LASTS: &str = "redis.call('SET', KEYS[1], 1) redis.call('SET', KEYS[2], 1, 'PX', 100000) \
     return redis.call('PEXPIRETIME', KEYS[2])";
 
+#[test]
+#[ignore = "starts the server"]
+fn a_zero_ends_a_status_line_and_unpacks_no_value() {
+    let server = Server::start(1);
+    let client = &mut connect(server.address());
+    let status = eval(client, r"return {ok = 'a\0b'}", &[], &[]);
+    assert_eq!(status.to_string(), "+a");
+    let unpack = r"return {cmsgpack.unpack_limit('\1\2\3', 0, 1)}";
+    assert_eq!(eval(client, unpack, &[], &[]).numbers(), [1]);
+}
+
 /// A script sees one time, however long it runs.
 #[test]
 #[ignore = "starts the server"]

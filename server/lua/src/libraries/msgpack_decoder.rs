@@ -16,7 +16,7 @@ enum Fault {
     Bad,
 }
 
-/// Unpacks up to `limit` values (0 for all) of the first argument, starting at byte offset `from`. If a limit or an offset is
+/// Unpacks up to `limit` values of the first argument, starting at byte offset `from`, or all if both are 0. If either is
 /// given, the first result is the offset after the last value, or -1 at the end of the input.
 pub(super) fn unpack_values(
     stack: &Stack,
@@ -52,7 +52,7 @@ pub(super) fn unpack_values(
     let place = stack.len();
     let mut rest = &bytes[start..];
     let mut count = 0;
-    while !rest.is_empty() && (limit == 0 || count < limit) {
+    while !rest.is_empty() && (is_whole || count < limit) {
         match push_value(stack, rest, 0) {
             Ok(behind) => rest = behind,
             Err(Fault::Missing) => return fail(context, "Missing bytes in input.".into()),
