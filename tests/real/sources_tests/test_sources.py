@@ -117,6 +117,14 @@ class Harm(ImportTest):
         running.expect("A suspended import")
         self.assertEqual(running.switch(), 0)
 
+    def test_only_a_subscriber_tracks_changes(self) -> None:
+        for rights, trackers in (("", 0), ("+subscribe", 0), ("+subscribe &__redis__:invalidate", 1)):
+            source, target = self.pair([])
+            run(source, f"ACL SETUSER least on >p ~* +@read +@connection +info +function|list {rights}")
+            with Import(target.folder / "import.log", f"redis://least:p@{source.address}", target.address) as running:
+                running.expect("Ready to switch")
+                self.assertEqual((figure(source, "tracking_clients"), running.switch()), (trackers, 0))
+
     def record(self, source: Node) -> subprocess.Popen:
         command = [DARTER, "backup", source.folder / "backups", "--from", source.address, "--for", str(10 * PATIENCE)]
         recording = self.enterContext(subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))

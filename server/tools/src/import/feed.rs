@@ -47,7 +47,7 @@ impl Way {
             Way::Tracking => "client tracking",
             Way::Events => "keyspace events",
             Way::Passes => {
-                "further passes, as the source offers neither client tracking nor keyspace events (KA)"
+                "further passes, as the source offers neither client tracking (with SUBSCRIBE __redis__:invalidate) nor keyspace events (KA)"
             }
         }
     }
@@ -172,15 +172,17 @@ pub(super) fn unless_silent<T>(read: io::Result<T>) -> Result<Option<T>, String>
 }
 
 fn track(mut client: Client) -> Result<Option<Client>> {
+    // Only the buffer of a subscriber has a limit by default. The tool's machine may stall, and the source must not fill up then.
+    // SUBSCRIBE comes first, or an invalidation could be taken for its reply.
     let is_on = matches!(client.ask(&["HELLO", "3"])?, Value::Map(_))
+        && !matches!(
+            client.ask(&["SUBSCRIBE", "__redis__:invalidate"])?,
+            Value::Error(_)
+        )
         && client
             .ask(&["CLIENT", "TRACKING", "ON", "BCAST"])?
             .text()
             .is_some();
-    if is_on {
-        // Only the buffer of a subscriber has a limit by default. The tool's machine may stall, and the source must not fill up then.
-        client.ask(&["SUBSCRIBE", "__redis__:invalidate"])?;
-    }
     client.set_timeout(BEAT).map_err(lost)?;
     Ok(is_on.then_some(client))
 }
