@@ -42,6 +42,10 @@ pub(super) enum Source {
 struct LongItem {
     fragments: Extents,
     references: u32,
+    /// Number of these references that belong to snapshots.
+    scans: u32,
+    /// Its part of [`Contents::kept_bytes`].
+    kept_bytes: usize,
 }
 
 /// The large item that is on its way into the buffers.
@@ -69,6 +73,8 @@ struct Contents {
     /// The segment that is being filled.
     open: Option<(SegmentId, Buffer)>,
     long: OrderedMap<u64, LongItem>,
+    /// Bytes of the long items to which only a snapshot refers.
+    kept_bytes: usize,
     places: Places,
     next_id: u64,
     /// The last number that a database has got, by which items name it.
@@ -194,6 +200,8 @@ impl Store {
         let long = LongItem {
             fragments: self.append_fragments(item, bytes),
             references: 1,
+            scans: 0,
+            kept_bytes: 0,
         };
         let contents = self.contents_mut(partition);
         contents.long.insert(item.address, long);
@@ -316,7 +324,25 @@ impl Store {
         }
     }
 
-    /// Adds a reference to each long item that is a whole value, and returns them.
+    /// Adds a snapshot's reference to a long item.
+    pub(crate) fn retain_for_scan(&mut self, item: Extent) {
+        self.long_mut(item).scans += 1;
+        self.retain(item);
+    }
+
+    /// Ends such a reference.
+    pub(crate) fn release_for_scan(&mut self, item: Extent) {
+        self.long_mut(item).scans -= 1;
+        self.release(item);
+    }
+
+    /// Bytes of the long items to which only a snapshot refers.
+    pub(crate) fn kept_bytes(&self) -> usize {
+        let files = self.contents.values().iter().flatten();
+        files.map(|contents| contents.kept_bytes).sum()
+    }
+
+    /// Adds a snapshot's reference to each long item that is a whole value, and returns them.
     pub(crate) fn retain_long_items(&mut self) -> VecDeque<Extent> {
         let mut items = VecDeque::new();
         for (contents, partition) in self.contents.values_mut().iter_mut().zip(0..) {
@@ -324,6 +350,7 @@ impl Store {
             for (id, long) in contents.long.iter_mut() {
                 if !contents.places.contains(*id) {
                     long.references += 1;
+                    long.scans += 1;
                     items.push_back(long_item(Partition(partition), *id));
                 }
             }
@@ -338,12 +365,16 @@ impl Store {
         }
         let item = self.long_mut(extent);
         item.references -= 1;
-        if item.references == 0
-            && let Some(item) = self
-                .contents_mut(extent.partition)
-                .long
-                .remove(&extent.address)
-        {
+        let is_dead = item.references == 0;
+        let kept_bytes = if !is_dead && item.references == item.scans {
+            item.fragments.iter().copied().map(bytes_of).sum()
+        } else {
+            0
+        };
+        let before = std::mem::replace(&mut item.kept_bytes, kept_bytes);
+        let contents = self.contents_mut(extent.partition);
+        contents.kept_bytes = contents.kept_bytes - before + kept_bytes;
+        if is_dead && let Some(item) = contents.long.remove(&extent.address) {
             item.fragments
                 .into_iter()
                 .for_each(|fragment| self.segments.release(fragment));

@@ -139,6 +139,7 @@ impl CoreTier {
             movable_bytes: movable.map_or(1 << 48, |bytes| bytes + tier.backlog()),
             leaving_bytes: tier.backlog().saturating_sub(USUAL_BACKLOG),
             loaded_bytes: tier.loaded_bytes() as u64,
+            kept_bytes: context.engine.shard_ref().tier_bytes_for_snapshot() as u64,
             failing: tier.is_failing().into(),
             shrinking: tier.will_shrink().into(),
             occupied: (self.is_occupied && holds_keys(context)).into(),

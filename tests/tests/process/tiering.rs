@@ -630,3 +630,36 @@ fn soak_random_writes_for_an_hour() {
         Duration::from_secs(30),
     );
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_snapshot_of_a_full_tier_causes_no_further_evictions() {
+    // Short items, long items, and lists in pieces.
+    for (command, repeats, words) in [("SET", 2, 1), ("SET", 5, 1), ("RPUSH", 1, 128)] {
+        let more = [
+            "--tier-max-size",
+            "400%",
+            "--maxmemory-policy",
+            "allkeys-lru",
+        ];
+        let server = Server::with_options(2, &options(&more));
+        let client = &mut connect(&server);
+        let body = value(0).repeat(repeats);
+        let write = |client: &mut Client, keys: Range<u64>| {
+            for key in keys {
+                let key = key.to_string();
+                let mut request = vec![command, key.as_str()];
+                request.resize(2 + words, body.as_str());
+                filling::settle(client.queue_words(&request));
+            }
+            ask(client, "DBSIZE").number().expect("it is a number")
+        };
+        let keys = 9 * KEYS / 2 / (repeats * words) as u64;
+        let before = write(client, 0..keys);
+        let delay = 60_000_000 / keys;
+        assert!(ask(client, &format!("CONFIG SET rdb-key-save-delay {delay}")).is_ok());
+        assert!(matches!(ask(client, "BGSAVE"), Reply::Simple(_)));
+        let after = write(client, keys..keys + keys / 10);
+        assert!(after > before / 2, "{command}: {before}, then {after}");
+    }
+}

@@ -29,7 +29,7 @@ use super::entry::{Entry, EntryBox, EntryMut, PlainCopy};
 use super::slabs::Slabs;
 use crate::key::slot::Slot;
 use crate::time::UnixMillis;
-use crate::value::piece::Piece;
+use crate::value::piece::{Piece, Wants};
 
 /// The parts of an entry that a snapshot saves besides its value.
 #[derive(Clone, Copy, Debug)]
@@ -91,8 +91,29 @@ pub trait Sink: Send {
 pub(super) enum Long {
     /// The entry is in the database under this key, unless it was passed to the sink meanwhile.
     There(Box<[u8]>),
-    /// The entry was removed from the database. The number is its memory in bytes.
-    Gone(EntryBox, usize),
+    /// The entry was removed from the database.
+    Gone(EntryBox, Footprint),
+}
+
+/// The bytes that a removed entry takes.
+#[derive(Clone, Copy)]
+pub(super) struct Footprint {
+    memory: usize,
+    /// Its pieces on the disk.
+    pieces: usize,
+}
+
+impl Footprint {
+    fn of(entry: Entry<'_>) -> Footprint {
+        let mut wants = Wants::default();
+        if entry.may_have_pieces() {
+            entry.value().want_all_pieces(&mut wants);
+        }
+        Footprint {
+            memory: entry.allocated(),
+            pieces: wants.touched_bytes(),
+        }
+    }
 }
 
 impl Long {
@@ -118,6 +139,8 @@ pub(super) struct Walk {
     sink: Option<Box<dyn Sink>>,
     /// Memory in bytes of the entries that were removed from the database and are still to be passed.
     gone_bytes: usize,
+    /// Bytes of their pieces on the disk.
+    pub gone_piece_bytes: usize,
     /// Number of cold values that are still to be passed.
     cold_left: usize,
     /// Expiry and access clock at the cut, for those of them whose entry has changed.
@@ -153,6 +176,7 @@ impl Walk {
             expiries: BTreeMap::new(),
             sink: Some(sink),
             gone_bytes: 0,
+            gone_piece_bytes: 0,
         }
     }
 
@@ -294,8 +318,9 @@ impl Walk {
             entry.edit(|mut entry| self.last_look(&mut entry, epoch));
             return Some(entry);
         }
-        let bytes = entry.entry().allocated();
-        self.gone_bytes += bytes;
+        let bytes = Footprint::of(entry.entry());
+        self.gone_bytes += bytes.memory;
+        self.gone_piece_bytes += bytes.pieces;
         if self.has_begun(entry.entry().key()) {
             self.long[0] = Long::Gone(entry, bytes);
         } else {
@@ -316,8 +341,9 @@ impl Walk {
     }
 
     /// Records that an entry of `bytes` bytes that was stored for this snapshot only is freed.
-    pub(super) fn freed(&mut self, bytes: usize) {
-        self.gone_bytes = self.gone_bytes.saturating_sub(bytes);
+    pub(super) fn freed(&mut self, bytes: Footprint) {
+        self.gone_bytes = self.gone_bytes.saturating_sub(bytes.memory);
+        self.gone_piece_bytes -= bytes.pieces;
     }
 
     /// Handles an entry that the walk visits: passes a short one to the sink and queues a long one.

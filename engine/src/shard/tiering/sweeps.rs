@@ -9,8 +9,8 @@ use std::io;
 
 use super::fetch::shown;
 use super::{Fill, Tier, tier_of};
-use crate::keyspace::Key;
 use crate::keyspace::cold::Extent;
+use crate::keyspace::{Database, Key};
 use crate::shard::Shard;
 use crate::tier::piece_reads::PieceId;
 use crate::tier::reads::Purpose;
@@ -101,7 +101,7 @@ impl Tier {
     pub(super) fn add_to_scan(&mut self, extent: Extent) {
         match &mut self.sweeps.scan {
             Some(scan) if is_long(extent) => {
-                self.store.retain(extent);
+                self.store.retain_for_scan(extent);
                 scan.long.push_back(extent);
             }
             Some(_) => self.store.segments.set_awaits_scan(locate(extent).0, true),
@@ -116,7 +116,7 @@ impl Tier {
         };
         scan.long
             .into_iter()
-            .for_each(|extent| self.store.release(extent));
+            .for_each(|extent| self.store.release_for_scan(extent));
         let mut from = SegmentId::default();
         while let Some(segment) = self.store.segments.next_to_scan(from) {
             self.store.segments.set_awaits_scan(segment, false);
@@ -158,6 +158,15 @@ impl Tier {
 }
 
 impl Shard {
+    /// Live bytes of the tier that only the running snapshot needs. Pieces among them may be in the files of other shards.
+    pub fn tier_bytes_for_snapshot(&self) -> usize {
+        let Some(tier) = self.tier.as_ref().filter(|_| self.is_walking()) else {
+            return 0;
+        };
+        let databases = self.databases.in_use().chain(&self.set_aside);
+        tier.store.kept_bytes() + databases.map(Database::piece_bytes_for_walk).sum::<usize>()
+    }
+
     /// Takes the bytes that a sweep has requested.
     pub(super) fn sweep(&mut self, purpose: Purpose, bytes: io::Result<Vec<u8>>) {
         let bytes = bytes.unwrap_or_else(|error| {
@@ -167,7 +176,7 @@ impl Shard {
         });
         let tier = tier_of(&mut self.tier);
         if let Purpose::Save(_, extent) = purpose {
-            tier.release(extent);
+            tier.store.release_for_scan(extent);
         }
         match (purpose, &mut tier.sweeps.scan) {
             (Purpose::Compact(segment), _) => self.compact(segment, &bytes),

@@ -63,11 +63,13 @@ pub struct Figures<T> {
     pub occupied: T,
     /// Bytes of the cold pieces that commands have read into memory.
     pub loaded_bytes: T,
+    /// Live bytes that only a snapshot needs. Eviction adds to them, so they must not cause more of it.
+    pub kept_bytes: T,
 }
 
 impl<T> Figures<T> {
     #[inline]
-    fn each(&self) -> [&T; 8] {
+    fn each(&self) -> [&T; 9] {
         [
             &self.live_bytes,
             &self.used_bytes,
@@ -77,6 +79,7 @@ impl<T> Figures<T> {
             &self.shrinking,
             &self.occupied,
             &self.loaded_bytes,
+            &self.kept_bytes,
         ]
     }
 }
@@ -143,14 +146,24 @@ impl SharedTier {
         }
     }
 
-    /// The use of `max_size` bytes, and the trouble if there is one. The last fifth of the files is left to compaction.
+    /// Bytes by which the values exceed their part of `max_size`, if they fill it. The last fifth is left to compaction.
+    #[inline]
+    pub fn surplus(&self, max_size: u64) -> Option<u64> {
+        let live = self.sums.live_bytes.load(Relaxed);
+        let values = live.saturating_sub(self.sums.kept_bytes.load(Relaxed));
+        values
+            .checked_sub(max_size / 5 * 4)
+            .filter(|_| max_size > 0)
+    }
+
+    /// The use of `max_size` bytes, and the trouble if there is one.
     #[inline]
     pub fn judge(&self, max_memory: u64, max_size: u64) -> (Fill, Option<Trouble>) {
-        let [live, used, movable, _, failing, shrinking, ..] =
+        let [_, used, movable, _, failing, shrinking, .., kept] =
             self.sums.each().map(|sum| sum.load(Relaxed));
         let files = Fill::of(used, max_size);
-        let is_full =
-            max_size > 0 && live >= max_size / 5 * 4 || files == Fill::Exceeded && shrinking == 0;
+        let is_full = self.surplus(max_size).is_some()
+            || files == Fill::Exceeded && shrinking == 0 && kept == 0;
         let trouble = match () {
             () if failing > 0 => Some(Trouble::Failing),
             () if is_full => Some(Trouble::Full),

@@ -232,6 +232,11 @@ impl Database {
         self.walk.as_ref().map_or(0, |walk| walk.gone_bytes())
     }
 
+    /// Bytes on the disk of the pieces of removed entries that the running snapshot has yet to save.
+    pub fn piece_bytes_for_walk(&self) -> usize {
+        self.walk.as_ref().map_or(0, |walk| walk.gone_piece_bytes)
+    }
+
     /// Moves all entries, and the running snapshot of them, into a new database.
     pub fn set_aside(&mut self) -> Database {
         let mut aside = Database::partitioned(self.seed, self.partitioning());
