@@ -39,7 +39,7 @@ impl Tier {
             large_values: is_full && !self.store.has_room(),
             promotions: is_full
                 && !cannot_help
-                && (self.pacing.makes_room || !self.store.has_room()),
+                && (self.pacing.makes_room || !self.store.has_room() || self.is_behind_with_scan()),
         }
     }
 

@@ -144,6 +144,11 @@ impl Tier {
         }
     }
 
+    /// True if the files take nothing until the snapshot has freed a part of them, or is aborted for that.
+    pub(super) fn is_behind_with_scan(&self) -> bool {
+        self.sweeps.scan.is_some() && self.policy.files == Fill::Exceeded
+    }
+
     /// True if the snapshot can't go on before a read has ended.
     pub fn scan_waits(&self) -> bool {
         self.sweeps
