@@ -291,3 +291,27 @@ fn random_commands_are_answered_as_without_a_tier() {
         "{reads} reads, {failures} failures"
     );
 }
+
+#[test]
+fn searches_in_copies_of_a_list_do_not_displace_each_other() {
+    const COPIES: u64 = 12;
+    let mut scene = Scene::with_queues();
+    let alone = scene.reads_of("LPOS l absent");
+    for copy in 0..COPIES {
+        assert_eq!(scene.ask(&format!("COPY l {{l}}{copy}")), ":1");
+    }
+    let before = scene.server.tier_figures().reads;
+    scene.server.hold_reads(true);
+    let mut clients = Vec::new();
+    for copy in 0..COPIES {
+        let client = scene.server.connect();
+        let search = format!("LREM {{l}}{copy} 1 absent{copy}");
+        assert_eq!(scene.server.ask(client, &search), "");
+        clients.push(client);
+    }
+    scene.server.hold_reads(false);
+    for client in clients {
+        assert_eq!(scene.server.take_text(client).trim_end(), ":0");
+    }
+    assert!(scene.server.tier_figures().reads - before <= 2 * COPIES * alone);
+}

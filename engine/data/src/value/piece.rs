@@ -124,6 +124,7 @@ pub struct Piece {
 }
 
 /// The result of a search in a piece.
+#[derive(Clone)]
 struct Search {
     element: Arc<[u8]>,
     is_found: bool,
@@ -301,6 +302,18 @@ impl ColdNode {
     /// The same node in an unloaded twin of its piece.
     pub(super) fn unloaded(&self) -> ColdNode {
         self.with_piece(self.piece.unloaded_twin())
+    }
+
+    /// The same node for a copy of its list. Searches in copies would displace each other's results in a shared piece.
+    /// `last` is the twin that an earlier node got.
+    pub(super) fn for_copy(&self, last: &mut Option<Arc<Piece>>) -> ColdNode {
+        last.take_if(|twin| !Arc::ptr_eq(&twin.stored, &self.piece.stored));
+        let twin = last.get_or_insert_with(|| {
+            let twin = self.piece.unloaded_twin();
+            twin.searches().clone_from(&self.piece.searches());
+            twin
+        });
+        self.with_piece(twin.clone())
     }
 
     fn named(&self) -> &Contents {

@@ -275,7 +275,13 @@ impl PastReads for Nodes {
 
 impl Clone for Nodes {
     fn clone(&self) -> Nodes {
-        let ring = self.ring.clone();
+        let mut ring = self.ring.clone();
+        let mut twin = None;
+        for node in &mut ring {
+            if let Some(cold) = node.absent().map(|cold| cold.for_copy(&mut twin)) {
+                node.set_cold(cold);
+            }
+        }
         Nodes {
             bytes: ring.iter().map(Node::allocated).sum(),
             ring,
