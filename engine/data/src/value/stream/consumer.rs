@@ -117,6 +117,14 @@ impl Consumers {
         self.slots[number.0 as usize].take()
     }
 
+    /// Returns a copy that shares the pending IDs.
+    pub(super) fn share(&mut self) -> Consumers {
+        for consumer in self.slots.iter_mut().flatten() {
+            consumer.pending.share();
+        }
+        self.clone()
+    }
+
     /// Iterates over all consumers, ordered by name.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &Consumer> {
         self.order.iter().map(|number| self.at(*number))

@@ -120,6 +120,17 @@ impl Group {
         }
     }
 
+    /// Returns a copy that shares the pending entries until they change.
+    pub(super) fn share(&mut self) -> Group {
+        self.pending.share();
+        Group {
+            pending: self.pending.clone(),
+            consumers: self.consumers.share(),
+            turn: self.turn,
+            ..Group::new(&self.name, self.last_delivered, self.entries_read)
+        }
+    }
+
     /// Returns the name.
     pub fn name(&self) -> &[u8] {
         &self.name

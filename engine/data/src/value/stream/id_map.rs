@@ -15,6 +15,8 @@
 use crate::defrag::Mover;
 use crate::memory::{Allocated, Changing};
 use std::collections::VecDeque;
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 
 use super::id::StreamId;
 
@@ -24,7 +26,49 @@ const FULL: usize = 64;
 #[derive(Clone, Debug)]
 struct Chunk<V> {
     floor: StreamId,
-    pairs: Vec<(StreamId, V)>,
+    pairs: Pairs<V>,
+}
+
+/// The pairs of a chunk. Shared ones are copied at their first change.
+#[derive(Clone, Debug)]
+enum Pairs<V> {
+    Own(Vec<(StreamId, V)>),
+    Shared(Arc<Vec<(StreamId, V)>>),
+}
+
+impl<V: Clone> Pairs<V> {
+    /// Keeps the capacity, which is part of the map's size.
+    #[cold]
+    fn unshare(&mut self) {
+        let mut own = Vec::with_capacity(self.capacity());
+        own.extend_from_slice(self.as_slice());
+        *self = Pairs::Own(own);
+    }
+}
+
+impl<V> Deref for Pairs<V> {
+    type Target = Vec<(StreamId, V)>;
+
+    #[inline]
+    fn deref(&self) -> &Self::Target {
+        match self {
+            Pairs::Own(pairs) => pairs,
+            Pairs::Shared(pairs) => pairs,
+        }
+    }
+}
+
+impl<V: Clone> DerefMut for Pairs<V> {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        if matches!(self, Pairs::Shared(_)) {
+            self.unshare();
+        }
+        match self {
+            Pairs::Own(pairs) => pairs,
+            Pairs::Shared(_) => unreachable!("they were just copied"),
+        }
+    }
 }
 
 /// Map in the order of stream ids.
@@ -57,7 +101,7 @@ impl<V> Default for IdMap<V> {
 impl<V: Allocated + Clone> Clone for IdMap<V> {
     fn clone(&self) -> Self {
         let chunks = self.chunks.clone();
-        let pairs = chunks.iter().flat_map(|chunk| &chunk.pairs);
+        let pairs = chunks.iter().flat_map(|chunk| chunk.pairs.iter());
         IdMap {
             value_bytes: pairs.map(|(_, value)| value.allocated()).sum(),
             chunks,
@@ -66,7 +110,19 @@ impl<V: Allocated + Clone> Clone for IdMap<V> {
     }
 }
 
-impl<V: Allocated> IdMap<V> {
+impl<V: Allocated + Clone> IdMap<V> {
+    /// Lets clones share the present chunks instead of copying them.
+    pub(super) fn share(&mut self)
+    where
+        V: Copy,
+    {
+        for chunk in &mut self.chunks {
+            if let Pairs::Own(pairs) = &mut chunk.pairs {
+                chunk.pairs = Pairs::Shared(Arc::new(std::mem::take(pairs)));
+            }
+        }
+    }
+
     /// Number of pairs.
     #[inline]
     pub fn len(&self) -> usize {
@@ -219,7 +275,7 @@ impl<V: Allocated> IdMap<V> {
         let pairs = self
             .chunks
             .range_mut(place.chunk..)
-            .flat_map(|chunk| &mut chunk.pairs);
+            .flat_map(|chunk| chunk.pairs.iter_mut());
         let pairs = pairs.skip(place.index).map(|(id, value)| (*id, value));
         (pairs, &mut self.value_bytes)
     }
@@ -256,7 +312,7 @@ impl<V: Allocated> IdMap<V> {
             .reserve_exact(usize::from(self.chunks.is_empty()));
         self.chunks.push_back(Chunk {
             floor: id,
-            pairs: vec![(id, value)],
+            pairs: Pairs::Own(vec![(id, value)]),
         });
         self.len += 1;
     }
@@ -280,7 +336,7 @@ impl<V: Allocated> IdMap<V> {
     }
 
     fn split(&mut self, chunk: usize) {
-        let pairs = self.chunks[chunk].pairs.split_off(FULL / 2);
+        let pairs = Pairs::Own(self.chunks[chunk].pairs.split_off(FULL / 2));
         let floor = pairs[0].0;
         self.chunks.insert(chunk + 1, Chunk { floor, pairs });
     }
@@ -320,8 +376,8 @@ impl<V: Allocated> IdMap<V> {
         } else {
             return;
         };
-        if let Some(second) = self.chunks.remove(first + 1) {
-            self.chunks[first].pairs.extend(second.pairs);
+        if let Some(mut second) = self.chunks.remove(first + 1) {
+            self.chunks[first].pairs.append(&mut second.pairs);
         }
     }
 
@@ -429,6 +485,21 @@ mod tests {
             map.check();
         }
         assert!(map.is_empty());
+    }
+
+    #[test]
+    fn a_change_copies_only_its_chunk_of_a_shared_map() {
+        let mut map = IdMap::default();
+        for number in 0..1000 {
+            map.insert(id(number), number);
+        }
+        map.share();
+        let copy = map.clone();
+        assert_eq!(map.remove(id(500)), Some(500));
+        assert!(copy.iter().map(|(_, number)| *number).eq(0..1000));
+        let chunks = map.chunks.iter().zip(&copy.chunks);
+        let copied = chunks.filter(|(one, other)| one.pairs.as_ptr() != other.pairs.as_ptr());
+        assert_eq!(copied.count(), 1);
     }
 
     proptest! {

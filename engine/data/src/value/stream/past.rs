@@ -211,8 +211,10 @@ impl Stream {
     #[inline]
     pub(super) fn note_group(&mut self, name: &[u8]) {
         if let Some(past) = &mut self.past.0 {
-            let group = self.groups.iter().find(|group| group.name() == name);
-            past.groups.note(name.into(), || group.cloned());
+            past.groups.note(name.into(), || {
+                let index = self.groups.iter().position(|group| group.name() == name)?;
+                Some(self.groups[index].share())
+            });
         }
     }
 
