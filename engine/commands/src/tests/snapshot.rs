@@ -546,3 +546,45 @@ fn a_set_that_is_always_lent_is_saved_piece_by_piece() {
     assert!(loans.is_some_and(|loans| loans > 1), "{loans:?}");
     assert_eq!(digest(film.take().0), digest(cut));
 }
+
+#[test]
+fn former_elements_count_for_the_snapshot_and_passing_ones_do_not() {
+    const ELEMENTS: usize = 200;
+    let text = "x".repeat(1000);
+    let repeat = |shard: &mut Shard, command: &str, round: usize| {
+        for number in 1..=ELEMENTS {
+            let number = (round * ELEMENTS + number).to_string();
+            run(shard, &command.replace('#', &number).replace('%', &text));
+        }
+    };
+    let kinds = [
+        ("ZADD z 1 %#", "ZREM z %#"),
+        ("SADD s %#", "SREM s %#"),
+        ("HSET h %# 1", "HDEL h %#"),
+        ("RPUSH l %#", "RPOP l"),
+        ("XADD x # f %", "XDEL x #"),
+    ];
+    let mut shard = shard();
+    for (add, _) in kinds {
+        repeat(&mut shard, add, 0);
+        repeat(&mut shard, add, 1);
+    }
+    let (film, at_cut) = (Film::default(), image(&shard));
+    film.begin(&mut shard);
+    for (add, remove) in kinds {
+        let before = shard.bytes_for_snapshot();
+        repeat(&mut shard, add, 2);
+        repeat(&mut shard, remove, 2);
+        assert!(
+            shard.bytes_for_snapshot() < before + 20 * text.len(),
+            "{add}"
+        );
+        repeat(&mut shard, remove, 1);
+        assert!(
+            shard.bytes_for_snapshot() >= before + ELEMENTS * text.len(),
+            "{remove}"
+        );
+    }
+    finish(&mut shard);
+    assert_eq!(digest(film.take().0), digest(at_cut));
+}

@@ -324,6 +324,11 @@ impl<T: Clone + Default> Column<T> {
         ))
     }
 
+    /// Number of former values that the read keeps.
+    pub(crate) fn saved_len(&self) -> usize {
+        self.past.as_ref().map_or(0, |past| past.saved.len())
+    }
+
     /// Number of ids that the read has not reached.
     pub(crate) fn past_read_left(&self) -> Option<usize> {
         self.past.as_ref().map(|past| past.unread.len())

@@ -26,6 +26,8 @@ pub(crate) struct Roster<T> {
     /// The ids in use, and then the free ones.
     ids: Column<u32>,
     bytes: usize,
+    /// Mean memory of an entry in bytes at the start of the point-in-time read.
+    mean_bytes: usize,
 }
 
 impl<T: Clone> Roster<T> {
@@ -109,6 +111,12 @@ impl<T: Clone> Roster<T> {
         self.entries.release_some(count) && (0..count).any(|_| self.by_name.pop_last().is_none())
     }
 
+    /// Starts a point-in-time read of entries that take `bytes` together with all that they own.
+    pub(crate) fn begin_past_read_of(&mut self, bytes: usize) {
+        self.mean_bytes = bytes / self.len().max(1);
+        self.begin_past_read();
+    }
+
     /// The next entry of the point-in-time read.
     pub(crate) fn read_past(&mut self) -> Option<(u32, Arc<[u8]>, T)> {
         std::iter::from_fn(|| self.entries.read_past())
@@ -127,6 +135,10 @@ impl<T: Clone> PastReads for Roster<T> {
 
     fn past_read_left(&self) -> Option<usize> {
         self.entries.past_read_left()
+    }
+
+    fn past_bytes(&self) -> usize {
+        self.entries.saved_len() * self.mean_bytes
     }
 
     fn end_past_read(&mut self) {

@@ -209,7 +209,7 @@ impl Database {
     #[inline]
     pub fn get_mut_as_stored(&mut self, key: Key<'_>) -> Option<EntryMut<'_>> {
         if self.walk.is_some() {
-            self.for_walk(key, Walk::before_change);
+            self.prepare_change(key);
         }
         self.get_to_resize(key)
     }

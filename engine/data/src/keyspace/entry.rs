@@ -415,6 +415,11 @@ impl<'a> Entry<'a> {
         self.past_reads().is_some()
     }
 
+    /// Memory in bytes that only a point-in-time read of the value needs.
+    pub fn past_bytes(&self) -> usize {
+        self.past_reads().map_or(0, |value| value.past_bytes())
+    }
+
     /// Number of elements, nodes or bytes that an active point-in-time read of the value has not returned yet.
     pub fn past_read_left(&self) -> Option<usize> {
         self.past_reads()?.past_read_left()

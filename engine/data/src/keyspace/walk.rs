@@ -110,7 +110,7 @@ impl Footprint {
             entry.value().want_all_pieces(&mut wants);
         }
         Footprint {
-            memory: entry.allocated(),
+            memory: entry.allocated() + entry.past_bytes(),
             pieces: wants.touched_bytes(),
         }
     }
@@ -119,6 +119,40 @@ impl Footprint {
 impl Long {
     fn is_there_as(&self, wanted: &[u8]) -> bool {
         matches!(self, Long::There(key) if **key == *wanted)
+    }
+}
+
+/// The memory of the point-in-time reads of values that are in the database. The end of a change is not reported, so the
+/// value that was used last is measured on demand.
+#[derive(Default)]
+pub(super) struct Pasts {
+    last: Option<Box<[u8]>>,
+    /// Bytes of the other values, by key.
+    others: BTreeMap<Box<[u8]>, usize>,
+    other_bytes: usize,
+}
+
+impl Pasts {
+    /// To be called before the value of `key` is changed, or a part of it is saved.
+    pub(super) fn turn_to(&mut self, key: &[u8], measure: impl FnOnce(&[u8]) -> usize) {
+        if self.last.as_deref() == Some(key) {
+            return;
+        }
+        self.forget(key);
+        if let Some(last) = self.last.replace(key.into())
+            && let bytes @ 1.. = measure(&last)
+        {
+            self.other_bytes += bytes;
+            self.others.insert(last, bytes);
+        }
+    }
+
+    fn forget(&mut self, key: &[u8]) {
+        self.other_bytes -= self.others.remove(key).unwrap_or(0);
+    }
+
+    pub(super) fn bytes(&self, measure: impl FnOnce(&[u8]) -> usize) -> usize {
+        self.other_bytes + self.last.as_deref().map_or(0, measure)
     }
 }
 
@@ -141,6 +175,7 @@ pub(super) struct Walk {
     gone_bytes: usize,
     /// Bytes of their pieces on the disk.
     pub gone_piece_bytes: usize,
+    pub pasts: Pasts,
     /// Number of cold values that are still to be passed.
     cold_left: usize,
     /// Expiry and access clock at the cut, for those of them whose entry has changed.
@@ -177,6 +212,7 @@ impl Walk {
             sink: Some(sink),
             gone_bytes: 0,
             gone_piece_bytes: 0,
+            pasts: Pasts::default(),
         }
     }
 
@@ -265,6 +301,7 @@ impl Walk {
                 .insert(cold.extent, (entry.expiry(), entry.access()));
             return;
         }
+        self.pasts.forget(entry.key());
         let has_begun = self.has_begun(entry.key());
         match &mut self.sink {
             None => entry.end_past_read(),
@@ -318,6 +355,7 @@ impl Walk {
             entry.edit(|mut entry| self.last_look(&mut entry, epoch));
             return Some(entry);
         }
+        self.pasts.forget(entry.entry().key());
         let bytes = Footprint::of(entry.entry());
         self.gone_bytes += bytes.memory;
         self.gone_piece_bytes += bytes.pieces;

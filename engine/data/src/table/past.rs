@@ -7,7 +7,7 @@
 
 use super::bare_table::BareTable;
 use super::hash::{HashSeed, Probe};
-use super::item::{Item, look};
+use super::item::{Item, look, measured};
 use super::member::Member;
 use super::segment::order;
 
@@ -19,20 +19,26 @@ pub trait PastReads {
     /// Number of items that the reader has not received yet, or None if no point-in-time read is active.
     fn past_read_left(&self) -> Option<usize>;
 
+    /// Estimate of the memory in bytes that only the point-in-time read needs, in constant time.
+    fn past_bytes(&self) -> usize;
+
     /// Ends the point-in-time read and frees the copies.
     fn end_past_read(&mut self);
 }
 
 /// Maximum number of saved copies that one call passes to the reader.
 const BATCH: usize = 16;
+/// Approximate memory of a noted key in bytes, without its text.
+const KEY_BYTES: usize = 24;
 
 /// Record of the changes ahead of a reader.
 pub(crate) struct Former<I: Item> {
     /// Original copies of items that were changed or removed.
     copies: Vec<I>,
-    /// Keys of changed, removed and inserted items. Keys of removed items stay after the reader has passed their
-    /// position.
+    /// Keys of the changed and inserted items that are ahead of the reader.
     keys: BareTable<Member>,
+    /// Memory of both in bytes.
+    bytes: usize,
     seed: HashSeed,
 }
 
@@ -41,6 +47,7 @@ impl<I: Item> Former<I> {
         Former {
             copies: Vec::new(),
             keys: BareTable::EMPTY,
+            bytes: 0,
             seed,
         }
     }
@@ -51,26 +58,42 @@ impl<I: Item> Former<I> {
         let probe = Probe::new(key, self.seed);
         let make = || Member::new(key);
         if self.keys.get_or_insert(probe, self.seed, make).is_none() {
-            self.copies.extend(copy());
+            self.bytes += KEY_BYTES + key.len();
+            if let Some((copy, bytes)) = copy().map(measured) {
+                self.bytes += bytes;
+                self.copies.push(copy);
+            }
         }
     }
 
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Called when the reader reaches an item in the collection. Returns true if the item is unchanged, so the reader
-    /// must receive it from there.
+    /// must receive it from there. Also called for an item that the reader will not meet any more.
     pub(crate) fn pass(&mut self, key: &[u8]) -> bool {
         let is_noted = self.keys.len() > 0
             && self
                 .keys
                 .remove(Probe::new(key, self.seed), self.seed)
                 .is_some();
+        if is_noted {
+            self.bytes -= KEY_BYTES + key.len();
+        }
         !is_noted
     }
 
     /// Passes some saved copies to `reader` and frees them. Returns their number.
     pub(crate) fn read_some(&mut self, reader: &mut dyn FnMut(I::Ref<'_>)) -> usize {
         let some = self.copies.len().saturating_sub(BATCH)..;
-        let passed = self.copies.drain(some).map(|copy| look(copy, &mut *reader));
-        passed.count()
+        let passed = self.copies.drain(some);
+        let count = passed.len();
+        for (copy, bytes) in passed.map(measured) {
+            self.bytes -= bytes;
+            look(copy, &mut *reader);
+        }
+        count
     }
 
     /// True if the reader has received all saved copies.
@@ -108,6 +131,17 @@ impl<I: Item + Clone> Past<I> {
         if self.at.is_some_and(|at| order(probe.hash()) >= at) {
             self.former.note(probe.bytes(), || table.copy(probe));
         }
+    }
+
+    /// As [`Past::note`], for a removal. Only the copy stays, so items that come and go leave nothing behind.
+    #[cold]
+    pub(super) fn note_removal(&mut self, probe: Probe<'_>, table: &BareTable<I>) {
+        self.note(probe, table);
+        self.former.pass(probe.bytes());
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.former.bytes()
     }
 
     /// Passes some items to `reader`. Returns true if there are more.

@@ -72,7 +72,9 @@ impl<I: Item + Clone> Table<I> {
     #[inline]
     pub fn get_mut(&mut self, key: &[u8]) -> Option<I::Mut<'_>> {
         let probe = self.probe(key);
-        self.note(probe);
+        if self.past.is_some() && self.contains(key) {
+            self.note(probe);
+        }
         self.bare.get_mut(probe)
     }
 
@@ -126,7 +128,9 @@ impl<I: Item + Clone> Table<I> {
     #[inline]
     pub fn remove(&mut self, key: &[u8]) -> Option<I> {
         let probe = self.probe(key);
-        self.note(probe);
+        if let Some(past) = &mut self.past {
+            past.note_removal(probe, &self.bare);
+        }
         let (item, bytes) = measured(self.bare.remove(probe, self.seed)?);
         self.item_bytes -= bytes;
         Some(item)
@@ -229,6 +233,10 @@ impl<I: Item + Clone> PastReads for Table<I> {
 
     fn past_read_left(&self) -> Option<usize> {
         self.past.as_ref().map(|past| past.left())
+    }
+
+    fn past_bytes(&self) -> usize {
+        self.past.as_ref().map_or(0, |past| past.bytes())
     }
 
     fn end_past_read(&mut self) {

@@ -131,6 +131,15 @@ impl PastReads for Paged {
         Some(self.past.as_ref()?.contents.common().parts())
     }
 
+    /// Counts only the loss of size, as the parts that are still shared are not known.
+    fn past_bytes(&self) -> usize {
+        let before = self
+            .past
+            .as_ref()
+            .map_or(0, |past| past.contents.common().heap_bytes());
+        before.saturating_sub(self.contents.common().heap_bytes())
+    }
+
     fn end_past_read(&mut self) {
         self.past = None;
     }

@@ -318,7 +318,7 @@ impl Stream {
 
     /// Removes a group and returns it.
     pub fn take_group(&mut self, name: &[u8]) -> Option<Group> {
-        self.note_group(name);
+        self.note_group_removal(name);
         let index = self.search_group(name).ok()?;
         Some(self.groups.remove(index))
     }

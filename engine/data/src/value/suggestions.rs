@@ -182,12 +182,17 @@ impl PastReads for Suggestions {
     fn begin_past_read(&mut self) {
         if self.past_read_left().is_none() {
             self.past_len = Some(self.len());
-            self.roster.begin_past_read();
+            let bytes = self.allocated();
+            self.roster.begin_past_read_of(bytes);
         }
     }
 
     fn past_read_left(&self) -> Option<usize> {
         self.roster.past_read_left()
+    }
+
+    fn past_bytes(&self) -> usize {
+        self.roster.past_bytes()
     }
 
     fn end_past_read(&mut self) {

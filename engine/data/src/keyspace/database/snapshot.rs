@@ -192,6 +192,7 @@ impl Database {
         let epoch = self.epoch;
         let has_more = match &mut long {
             Long::There(key) => {
+                walk.pasts.turn_to(key, |last| self.past_bytes(last));
                 let entry = self.get_to_touch(Key::new(key, self.seed));
                 entry.is_some_and(|entry| walk.hand_piece_over(entry, epoch))
             }
@@ -227,9 +228,16 @@ impl Database {
         if bytes < STEP_BYTES { next } else { cursor }
     }
 
-    /// Memory in bytes of removed entries that are kept only until the running snapshot has saved them.
+    /// Memory in bytes of removed entries and former elements that are kept only until the running snapshot has saved them.
     pub fn bytes_for_walk(&self) -> usize {
-        self.walk.as_ref().map_or(0, |walk| walk.gone_bytes())
+        self.walk.as_ref().map_or(0, |walk| {
+            walk.gone_bytes() + walk.pasts.bytes(|key| self.past_bytes(key))
+        })
+    }
+
+    fn past_bytes(&self, key: &[u8]) -> usize {
+        self.get(Key::new(key, self.seed))
+            .map_or(0, |entry| entry.past_bytes())
     }
 
     /// Bytes on the disk of the pieces of removed entries that the running snapshot has yet to save.
@@ -271,6 +279,21 @@ impl Database {
             show(&mut walk, &mut entry, epoch);
         }
         self.walk = Some(walk);
+    }
+
+    /// Prepares a key for a change of its value in place while a snapshot is running.
+    #[cold]
+    pub(super) fn prepare_change(&mut self, key: Key<'_>) {
+        let mut has_past = false;
+        self.for_walk(key, |walk, entry, epoch| {
+            walk.before_change(entry, epoch);
+            has_past = entry.epoch() != epoch;
+        });
+        if has_past && let Some(mut walk) = self.walk.take() {
+            walk.pasts
+                .turn_to(key.bytes(), |last| self.past_bytes(last));
+            self.walk = Some(walk);
+        }
     }
 
     /// Prepares a key for being overwritten while a snapshot is running. If the snapshot saves the old entry in pieces,

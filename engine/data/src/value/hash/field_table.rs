@@ -275,6 +275,10 @@ impl PastReads for FieldTable {
         self.fields.past_read_left()
     }
 
+    fn past_bytes(&self) -> usize {
+        self.fields.past_bytes()
+    }
+
     fn end_past_read(&mut self) {
         self.fields.end_past_read();
     }

@@ -129,6 +129,15 @@ impl PastReads for Document {
         self.past.as_ref().map(|_| 1)
     }
 
+    /// Counts only the loss of size, as the parts that are still shared are not known.
+    fn past_bytes(&self) -> usize {
+        let before = self
+            .past
+            .as_ref()
+            .map_or(0, |past| past.root.view().memory());
+        before.saturating_sub(self.root.view().memory())
+    }
+
     fn end_past_read(&mut self) {
         self.past = None;
     }

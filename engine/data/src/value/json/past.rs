@@ -21,7 +21,7 @@ pub enum Piece<'a> {
 
 #[derive(Debug)]
 pub(super) struct Past {
-    root: Node,
+    pub(super) root: Node,
     /// The open trees, each with the position of its next item. Empty between the passes.
     open: Vec<(Arc<Tree>, usize)>,
     printer: Printer<'static>,

@@ -38,6 +38,8 @@ struct Past {
     last: u32,
     /// Originals of changed and removed nodes that the reader has not received, by number.
     former: BTreeMap<u32, Node>,
+    /// Their memory in bytes.
+    bytes: usize,
     /// Index in the ring where the reader found the last unchanged node.
     found: usize,
 }
@@ -61,8 +63,16 @@ impl Past {
             } else {
                 node.unloaded()
             };
+            self.bytes += node.allocated();
             self.former.insert(node.number, node);
         }
+    }
+
+    /// Removes the original of the reader's next node, if one was saved.
+    fn take_next(&mut self) -> Option<Node> {
+        let node = self.former.remove(&self.next)?;
+        self.bytes -= node.allocated();
+        Some(node)
     }
 
     /// Returns the index of the reader's next node, which is unchanged. Insertions and removals before it may have
@@ -177,7 +187,7 @@ impl Nodes {
             self.end_past_read();
             return false;
         };
-        if let Some(node) = past.former.remove(&past.next) {
+        if let Some(node) = past.take_next() {
             reader(node.as_ref());
         } else {
             past.found = past.find(&self.ring);
@@ -205,7 +215,7 @@ impl Nodes {
             }
         };
         let cold = node.absent()?.clone();
-        past.former.remove(&past.next);
+        past.take_next();
         past.next += 1;
         Some(cold)
     }
@@ -259,6 +269,7 @@ impl PastReads for Nodes {
             next: 1,
             last,
             former: BTreeMap::new(),
+            bytes: 0,
             found: 0,
         }));
     }
@@ -266,6 +277,10 @@ impl PastReads for Nodes {
     fn past_read_left(&self) -> Option<usize> {
         let past = self.past.as_ref()?;
         Some((past.last + 1 - past.next) as usize)
+    }
+
+    fn past_bytes(&self) -> usize {
+        self.past.as_ref().map_or(0, |past| past.bytes)
     }
 
     fn end_past_read(&mut self) {

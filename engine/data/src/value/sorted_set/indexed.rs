@@ -244,6 +244,10 @@ impl PastReads for Indexed {
         self.past.as_ref().map(|past| past.left())
     }
 
+    fn past_bytes(&self) -> usize {
+        self.past.as_ref().map_or(0, |past| past.bytes())
+    }
+
     fn end_past_read(&mut self) {
         self.past = None;
     }

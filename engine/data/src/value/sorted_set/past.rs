@@ -37,6 +37,10 @@ impl Past {
         self.left
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.former.bytes()
+    }
+
     fn is_ahead(&self, score: f64, member: &[u8]) -> bool {
         self.at
             .as_ref()
@@ -51,6 +55,9 @@ impl Past {
         if old.or(new).is_some() {
             let copy = || old.map(|score| MemberBox::new(score, member));
             self.former.note(member, copy);
+            if new.is_none() {
+                self.former.pass(member);
+            }
         }
     }
 

@@ -14,6 +14,7 @@ use super::id_map::{IdMap, PairIndex};
 use super::node::Node;
 use super::producers::Producers;
 use super::stored::Counters;
+use crate::memory::Allocated;
 use crate::table::past::PastReads;
 use crate::value::piece::{ColdNode, Sheddable};
 
@@ -83,19 +84,35 @@ struct Ahead<K, V> {
     at: Option<K>,
     /// Originals of changed entries ahead of the reader. None means that the key did not exist.
     former: BTreeMap<K, Option<V>>,
+    /// Their memory in bytes.
+    bytes: usize,
 }
 
-impl<K: Ord, V> Ahead<K, V> {
+impl<K: Ord, V: Allocated> Ahead<K, V> {
     fn of(left: usize) -> Self {
         let former = BTreeMap::new();
         let at = None;
-        Ahead { left, at, former }
+        Ahead {
+            left,
+            at,
+            former,
+            bytes: 0,
+        }
     }
 
     /// Saves the original of a key that is about to be changed, added or removed.
     fn note(&mut self, key: K, copy: impl FnOnce() -> Option<V>) {
         if self.left > 0 && self.at.as_ref().is_none_or(|at| key > *at) {
-            self.former.entry(key).or_insert_with(copy);
+            self.former
+                .entry(key)
+                .or_insert_with(|| copy().inspect(|original| self.bytes += original.allocated()));
+        }
+    }
+
+    /// Follows [`Ahead::note`] for a removal, so that items that come and go leave nothing behind.
+    fn forget_if_added(&mut self, key: &K) {
+        if matches!(self.former.get(key), Some(None)) {
+            self.former.remove(key);
         }
     }
 
@@ -133,7 +150,8 @@ impl<K: Ord, V> Ahead<K, V> {
             }
             let (key, former) = saved.remove_entry();
             self.at = Some(key);
-            if former.is_some() {
+            if let Some(original) = former {
+                self.bytes -= original.allocated();
                 self.left -= 1;
                 return;
             }
@@ -204,6 +222,7 @@ impl Stream {
         let (first, node) = self.nodes.remove_at(place);
         if let Some(past) = &mut self.past.0 {
             past.nodes.note(first, || Some(node.unloaded()));
+            past.nodes.forget_if_added(&first);
         }
     }
 
@@ -215,6 +234,14 @@ impl Stream {
                 let index = self.groups.iter().position(|group| group.name() == name)?;
                 Some(self.groups[index].share())
             });
+        }
+    }
+
+    /// As [`Stream::note_group`], for a removal.
+    pub(super) fn note_group_removal(&mut self, name: &[u8]) {
+        self.note_group(name);
+        if let Some(past) = &mut self.past.0 {
+            past.groups.forget_if_added(&Box::from(name));
         }
     }
 
@@ -295,6 +322,14 @@ impl PastReads for Stream {
     /// Nodes that the reader has not received yet.
     fn past_read_left(&self) -> Option<usize> {
         self.past.0.as_ref().map(|past| past.nodes.left)
+    }
+
+    /// A changed group counts in full, although it may still share pending entries.
+    fn past_bytes(&self) -> usize {
+        self.past
+            .0
+            .as_ref()
+            .map_or(0, |past| past.nodes.bytes + past.groups.bytes)
     }
 
     fn end_past_read(&mut self) {

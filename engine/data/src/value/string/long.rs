@@ -186,6 +186,12 @@ impl PastReads for LongString {
         Some(past.len - past.block(past.next).start)
     }
 
+    fn past_bytes(&self) -> usize {
+        self.past
+            .as_ref()
+            .map_or(0, |past| past.former.len() * BLOCK)
+    }
+
     fn end_past_read(&mut self) {
         self.past = None;
     }

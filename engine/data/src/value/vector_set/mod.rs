@@ -341,13 +341,18 @@ impl PastReads for VectorSet {
     fn begin_past_read(&mut self) {
         if self.past_read_left().is_none() {
             self.past_len = Some(self.len());
-            self.elements.roster.begin_past_read();
+            let bytes = self.allocated();
+            self.elements.roster.begin_past_read_of(bytes);
             self.graph.links.begin_past_read();
         }
     }
 
     fn past_read_left(&self) -> Option<usize> {
         self.elements.roster.past_read_left()
+    }
+
+    fn past_bytes(&self) -> usize {
+        self.elements.roster.past_bytes()
     }
 
     fn end_past_read(&mut self) {
