@@ -13,7 +13,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::folder::Folder;
+use super::folder::{Folder, FolderFault};
 use super::manifest::Manifest;
 use crate::disk::{Disk, DiskFile};
 
@@ -90,6 +90,17 @@ impl Appender {
     /// Restarts the numbering of files, as if the folder had just been opened.
     pub fn count_anew(&mut self) {
         self.manifest.count_anew();
+    }
+
+    /// Reads the manifest again, as another server may have used the folder while it was closed.
+    pub fn reread_manifest(&mut self) -> io::Result<()> {
+        match self.folder.read_manifest(&*self.disk) {
+            Ok(Some(found)) if !found.files().eq(self.manifest.files()) => self.manifest = found,
+            Err(FolderFault::Disk(_, error)) => return Err(error),
+            // The next base replaces a missing or damaged one.
+            Ok(_) | Err(FolderFault::Manifest(_)) => {}
+        }
+        Ok(())
     }
 
     /// The folder.

@@ -308,3 +308,23 @@ fn a_file_that_cannot_be_examined_prevents_the_start() {
         );
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_rewrite_of_a_closed_log_leaves_the_files_of_another_server() {
+    let scene = Scene::new("closed-log");
+    let (_first, mut first) = open(&scene, "yes");
+    say(&mut first, &[b"CONFIG", b"SET", b"appendonly", b"no"]);
+    // The end of a rewrite shows that the writer thread has closed the folder.
+    say(&mut first, &[b"BGREWRITEAOF"]);
+    wait_for(&mut first, "aof_rewrite_in_progress:0");
+    {
+        let (_second, mut second) = open(&scene, "yes");
+        say(&mut second, &[b"SET", b"key", b"1"]);
+        say(&mut second, &[b"WAITAOF", b"1", b"0", b"0"]);
+        say(&mut first, &[b"BGREWRITEAOF"]);
+        wait_for(&mut first, "aof_last_bgrewrite_status:err");
+    }
+    let (_third, mut third) = open(&scene, "yes");
+    assert_eq!(get(&mut third, b"key"), "1");
+}

@@ -61,8 +61,13 @@ impl Writer {
         let file = self.appender.position().map(|(file, _)| file.to_owned());
         let result = match is_refused {
             true => Err(io::Error::other("what comes behind it has no file")),
-            false => self.appender.adopt_base(&base.temp, base.is_snapshot),
+            false => self
+                .reclaim_folder()
+                .and_then(|()| self.appender.adopt_base(&base.temp, base.is_snapshot)),
         };
+        if !self.is_open && self.journal.is_none() {
+            self.storage.append_only.release_folder();
+        }
         match &result {
             Ok(_) => {
                 self.set_checkpoint();
@@ -79,7 +84,7 @@ impl Writer {
 
     /// See [`crate::aof::writer::Order::Rebase`].
     pub(super) fn rebase(&mut self, temp: &Path) -> io::Result<()> {
-        self.hold_folder()?;
+        self.reclaim_folder()?;
         self.appender.begin_apart()?;
         self.repeat_note()?;
         self.appender.adopt_base(temp, true)?;
@@ -110,6 +115,15 @@ impl Writer {
         }
         self.is_open = false;
         self.forget_trail();
+    }
+
+    /// Prepares for a new base. Unless a listed file is open, another server may use the folder, or may have used it.
+    fn reclaim_folder(&mut self) -> io::Result<()> {
+        if self.appender.listed_position().is_some() {
+            return Ok(());
+        }
+        self.hold_folder()?;
+        self.appender.reread_manifest()
     }
 
     /// Locks the folder again. Its lock may have been released with the file, or an operator may have deleted the folder.
