@@ -87,7 +87,7 @@ pub(crate) fn rewrite_log(context: &mut CoreContext) -> Rewrite {
         return Rewrite::Begun;
     }
     if !may_begin {
-        report.is_scheduled = true;
+        report.schedule_requested();
         return Rewrite::Scheduled;
     }
     drop(report);
@@ -101,7 +101,7 @@ pub(crate) fn schedule_log_rewrite(context: &mut CoreContext) -> Rewrite {
     if report.rewriting.is_some() {
         return Rewrite::UnderWay;
     }
-    report.is_scheduled = true;
+    report.schedule_requested();
     Rewrite::Scheduled
 }
 

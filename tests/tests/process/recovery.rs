@@ -328,3 +328,21 @@ fn a_rewrite_of_a_closed_log_leaves_the_files_of_another_server() {
     let (_third, mut third) = open(&scene, "yes");
     assert_eq!(get(&mut third, b"key"), "1");
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_requested_rewrite_is_not_delayed_by_earlier_failures() {
+    let scene = Scene::new("requested-rewrite");
+    let (_server, mut client) = open(&scene, "no");
+    fs::write(scene.path("appendonlydir"), "").expect("the name is free");
+    for _ in 0..3 {
+        say(&mut client, &[b"BGREWRITEAOF"]);
+        wait_for(&mut client, "aof_rewrite_in_progress:0");
+    }
+    wait_for(&mut client, "aof_last_bgrewrite_status:err");
+    fs::remove_file(scene.path("appendonlydir")).expect("it was written");
+    for command in ["MULTI", "BGREWRITEAOF", "EXEC"] {
+        say(&mut client, &[command.as_bytes()]);
+    }
+    wait_for(&mut client, "aof_last_bgrewrite_status:ok");
+}

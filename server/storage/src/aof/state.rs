@@ -138,6 +138,12 @@ const MOST_FAILURES: u64 = 3;
 const MOST_MINUTES: u64 = 60;
 
 impl Report {
+    /// Schedules a rewrite that was requested. The pause of automatic rewrites does not delay it.
+    pub fn schedule_requested(&mut self) {
+        self.is_scheduled = true;
+        self.put_off = None;
+    }
+
     /// True if a due rewrite may begin, and false while automatic rewrites pause. Logs the pause once.
     pub fn may_retry(&mut self) -> bool {
         let Some(put_off) = self.put_off.as_mut().filter(|it| it.until > Instant::now()) else {
