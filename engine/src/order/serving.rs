@@ -305,7 +305,7 @@ impl Participant {
         }
         // `now` is the time at which the unit of work began, and the key may have expired while it ran.
         let now = self.shard.read_time(now);
-        // Only SWAPDB or a load brings a cold value to a key with blocked clients.
+        // The value is cold only after SWAPDB, a load, or a lack of memory.
         self.shard.fetch_blocking(name.db, &name.key, now).ok()?;
         if self.value_at(name, now).is_none() {
             self.delete_if_expired(name, now);

@@ -686,3 +686,32 @@ fn reads_that_lock_do_not_load_a_tier_that_takes_nothing() {
         }
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn idle_readers_of_streams_cause_no_evictions() {
+    const STREAMS: u64 = 150;
+    let server = Server::with_options(2, &options(&["--maxmemory-policy", "allkeys-lru"]));
+    let client = &mut connect(&server);
+    for_each(client, 0..STREAMS * 40, |at| {
+        format!("XADD s{} * f {}", at / 40, value(at))
+    });
+    let mut readers = Vec::new();
+    for stream in 0..STREAMS {
+        let mut reader = TcpStream::connect(server.address()).expect("the server runs");
+        let request = format!("XREAD BLOCK 0 STREAMS s{stream} $\r\n");
+        reader
+            .write_all(request.as_bytes())
+            .expect("the server reads");
+        readers.push(reader);
+    }
+    until("all readers wait", || {
+        count(client, "clients", "blocked_clients") == STREAMS
+    });
+    for_each(client, 0..STREAMS, |stream| format!("XADD s{stream} * f v"));
+    until("all readers are served", || {
+        count(client, "clients", "blocked_clients") == 0
+    });
+    assert_eq!(count(client, "stats", "evicted_keys"), 0);
+    drop(readers);
+}

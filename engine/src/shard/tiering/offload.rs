@@ -223,10 +223,14 @@ impl Tier {
             }
             return false;
         }
-        let Some(bytes) = self.movable_bytes(entry).filter(|_| !is_awaited()) else {
+        let Some(bytes) = self.movable_bytes(entry) else {
             return false;
         };
         self.hand.movable += bytes as u64;
+        // Serving a blocked client may stop the core for a read, so its values leave last.
+        if (self.policy.memory != Fill::Exceeded || self.policy.is_always) && is_awaited() {
+            return false;
+        }
         let coldness = coldness(entry.access(), limits, now);
         let leaves = if self.policy.is_always {
             bytes < SPARED || coldness >= 2
@@ -264,7 +268,7 @@ impl Tier {
 }
 
 impl Shard {
-    /// Moves the hand by one step. Only values of keys with `is_free` leave, and none that a blocked client needs.
+    /// Moves the hand by one step. Only values of keys with `is_free` leave.
     pub fn offload_some(
         &mut self,
         now: UnixMillis,
