@@ -66,6 +66,7 @@ pub(crate) fn execute_handler(
     args: &Args<'_>,
     out: &mut Vec<u8>,
 ) {
+    context.command_flags = command.flags;
     let mut reply = ReplyWriter::bounded(out, caller.protocol, caller.bound);
     let start = reply.position();
     if let Err(error) = handler(context, args, &mut reply) {
@@ -96,6 +97,7 @@ fn execute_any(
     args: &Args<'_>,
     out: &mut Vec<u8>,
 ) {
+    context.command_flags = command.flags;
     let caller = context.caller();
     // If a function joins the parts, it reads them in RESP2, and not the client.
     let protocol = if is_joined_by_function(command) {
@@ -172,6 +174,7 @@ pub fn attempt(
     is_open: impl Fn(usize) -> bool,
     out: &mut Vec<u8>,
 ) -> Attempt {
+    context.command_flags = command.flags;
     let steps = &waits.steps;
     let keys = key_positions(command.keys, args);
     context.may_repeat_keys = may_repeat_keys(command, args, keys.iter().copied());

@@ -609,6 +609,7 @@ impl Participant {
                 let mut context = ShardContext::new(&mut self.shard, db, now, caller);
                 let args = block.args(&block.ops[index]);
                 context.may_repeat_keys = may_repeat_keys;
+                context.command_flags = row.flags;
                 let payload =
                     if row.has(Traits::TAKES_FIRST_KEY) && follows_existing_key(block, index) {
                         Payload::Present
@@ -621,6 +622,7 @@ impl Participant {
             }
             OpKind::LookUp(command) => {
                 let mut context = ShardContext::new(&mut self.shard, db, now, caller);
+                context.command_flags = table().row(command).flags;
                 let found = look(&mut context, &block.args(&block.ops[index]));
                 block.set_payload(index, Payload::Found(found));
                 block.done_mut(index).took = self.shard.meter.step(command);
@@ -630,6 +632,7 @@ impl Participant {
                 let steps = steps.expect("only commands with steps are applied");
                 let payload: Payload = block.take_payload(index);
                 let mut context = ShardContext::new(&mut self.shard, db, now, caller);
+                context.command_flags = table().row(command).flags;
                 (steps.apply)(
                     &mut context,
                     &block.args(&block.ops[index]),

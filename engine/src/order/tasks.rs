@@ -152,6 +152,7 @@ impl Participant {
         let budget = &mut Budget::new(units);
         let began = self.shard.meter.now();
         let context = &mut ShardContext::new(&mut self.shard, op.db, now, op.caller);
+        context.command_flags = row.flags;
         let answer = match (payload, row.run) {
             (Payload::Subtask(mut subtask), _) => {
                 subtask.run(context, occasion, budget);

@@ -1,7 +1,7 @@
 //! The interface of a command's handler to its data: one database of one shard, at one moment, for one client.
 //!
 //! Invariants:
-//! - A handler never sees an expired key. Access to such a key deletes it first, unless CLIENT PAUSE prevents that.
+//! - A handler never sees an expired key. Access to such a key deletes it first, unless [`ShardContext::keeps_expired`].
 //! - Every change ends in `Shard::commit`, which the methods here call. A handler has no other way to write.
 //! - The values that a command needs are in memory, see [`crate::command::value_use`].
 //! - All keys of a command belong to this shard, as the planner has checked.
@@ -25,6 +25,7 @@ use super::string_guard::StringGuard;
 use super::{DbIndex, Shard};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
+use crate::command::flags::Flags;
 use crate::effect::event::{Event, EventClass};
 use crate::effect::log_form::ShardLog;
 use crate::effect::notice::{Notice, Notified};
@@ -67,6 +68,8 @@ pub struct ShardContext<'a> {
     may_share_reply: bool,
     /// False if the command is known to name no key twice.
     pub may_repeat_keys: bool,
+    /// The flags of the running command.
+    pub(crate) command_flags: Flags,
 }
 
 impl<'a> ShardContext<'a> {
@@ -94,12 +97,16 @@ impl<'a> ShardContext<'a> {
             last_known: Cell::new(0),
             may_share_reply: false,
             may_repeat_keys: true,
+            command_flags: Flags::empty(),
         }
     }
 
-    /// A context with the same shard, database, time and caller, for a function that takes a context by value.
+    /// A context with the same shard, database, time, caller and command, for a function that takes a context by value.
     pub(crate) fn reborrow(&mut self) -> ShardContext<'_> {
-        ShardContext::new(self.shard, self.db, self.now, self.caller)
+        ShardContext {
+            command_flags: self.command_flags,
+            ..ShardContext::new(self.shard, self.db, self.now, self.caller)
+        }
     }
 
     /// Provides the keys of the command that are hashed and prefetched already.
@@ -138,12 +145,6 @@ impl<'a> ShardContext<'a> {
     /// the stream of a primary.
     pub fn due_by(&self) -> UnixMillis {
         self.due_by
-    }
-
-    /// True if expired keys are hidden but not deleted now.
-    #[inline]
-    pub fn keeps_expired(&self) -> bool {
-        self.shard.keeps_expired(self.due_by)
     }
 
     /// The selected database.
@@ -279,7 +280,7 @@ impl<'a> ShardContext<'a> {
         match self.shard.database(self.db).get(key) {
             None => false,
             Some(entry) if entry.expiry().is_some_and(|at| at <= self.due_by) => {
-                self.shard.expire_seen(self.db, key, self.due_by);
+                self.expire_seen(key);
                 false
             }
             Some(entry) if entry.has_due_fields(self.due_by) => self.outlives_fields(key),
@@ -290,7 +291,9 @@ impl<'a> ShardContext<'a> {
     /// Deletes expired fields of a hash. Returns true if the hash still exists.
     #[cold]
     fn outlives_fields(&mut self, key: Key<'_>) -> bool {
-        self.shard.expire_fields_seen(self.db, key, self.due_by);
+        if !self.keeps_expired() {
+            self.shard.expire_fields_seen(self.db, key, self.due_by);
+        }
         self.shard.database(self.db).get(key).is_some()
     }
 
@@ -396,7 +399,7 @@ impl<'a> ShardContext<'a> {
             }
             Look::Expired => {
                 stats.misses += 1;
-                self.shard.expire_seen(self.db, key, due_by);
+                self.expire_seen(key);
                 self.shard.notify(self.db, key, Event::MISS);
                 None
             }
@@ -631,13 +634,15 @@ impl<'a> ShardContext<'a> {
         } = &mut *self.shard;
         let mut entry = databases[self.db.0 as usize].get_mut_as_stored(key)?;
         if entry.expiry().is_some_and(|at| at <= self.due_by) {
-            self.shard.expire_seen(self.db, key, self.due_by);
+            self.expire_seen(key);
             return None;
         }
         if entry.entry().has_due_fields(self.due_by) {
             self.outlives_fields(key);
-            self.shard
-                .expire_named_fields(self.db, key, self.due_by, &mut fields.into_iter());
+            if !self.keeps_expired() {
+                self.shard
+                    .expire_named_fields(self.db, key, self.due_by, &mut fields.into_iter());
+            }
             return self
                 .shard
                 .expand_for_write(self.db, key)
@@ -829,9 +834,8 @@ impl<'a> ShardContext<'a> {
         if !was_there {
             eviction.note_created(self.db, key);
             self.shard.notify(self.db, key, Event::NEW);
-        } else if was_due.get() {
-            self.shard
-                .report_replaced_expired(self.db, key, due_by, ttl);
+        } else if was_due.get() && !self.keeps_expired() {
+            self.shard.report_replaced_expired(self.db, key, ttl);
         }
         self.shard.collect_discarded(self.db);
         self.shard.commit(self.db, key, event);

@@ -201,15 +201,13 @@ impl Shard {
         (gone, kept)
     }
 
-    /// Deletes expired fields of a hash that a command accesses, unless CLIENT PAUSE prevents that.
+    /// Deletes expired fields of a hash that a command accesses.
     #[cold]
     pub(crate) fn expire_fields_seen(&mut self, db: DbIndex, key: Key<'_>, now: UnixMillis) {
-        if !self.keeps_expired(now) {
-            let most = self.fields_of_look(db, key, now);
-            self.keep_due_fields(db, key, now, most);
-            let gone = self.expire_fields(db, key, now, most);
-            self.heavy_work += gone * FIELD_WORK;
-        }
+        let most = self.fields_of_look(db, key, now);
+        self.keep_due_fields(db, key, now, most);
+        let gone = self.expire_fields(db, key, now, most);
+        self.heavy_work += gone * FIELD_WORK;
     }
 
     /// A transaction, script or block can't pause after a heavy step. Its further commands delete many fields only if
@@ -236,9 +234,6 @@ impl Shard {
         names: &mut dyn Iterator<Item = &[u8]>,
     ) {
         const EVER: UnixMillis = UnixMillis(i64::MIN);
-        if self.keeps_expired(now) {
-            return;
-        }
         let entry = self.databases[db.0 as usize]
             .get(key)
             .filter(|entry| entry.has_due_fields(now));
@@ -326,25 +321,9 @@ impl Shard {
         gone
     }
 
-    /// Deletes an expired key that a command accesses, unless CLIENT PAUSE prevents that.
-    pub(crate) fn expire_seen(&mut self, db: DbIndex, key: Key<'_>, now: UnixMillis) {
-        if !self.keeps_expired(now) {
-            self.expire(db, key);
-        }
-    }
-
     /// Reports the expiry of a key that a write has just replaced without a look at it.
     #[cold]
-    pub(super) fn report_replaced_expired(
-        &mut self,
-        db: DbIndex,
-        key: Key<'_>,
-        now: UnixMillis,
-        ttl: Ttl,
-    ) {
-        if self.keeps_expired(now) {
-            return;
-        }
+    pub(super) fn report_replaced_expired(&mut self, db: DbIndex, key: Key<'_>, ttl: Ttl) {
         self.stats.expired += 1;
         // A replay would keep the past expiry. Other writes leave nothing of the old key.
         if matches!(ttl, Ttl::Keep) {

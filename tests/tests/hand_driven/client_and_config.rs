@@ -1,6 +1,7 @@
 //! CLIENT and CONFIG on several cores: changes by one client affect the clients of every core.
 
 use config::Settings;
+use config::topic::security::Allowed;
 use darter_tests::hand_driven::{ClientId, HandDriven};
 
 const CORES: u16 = 3;
@@ -146,6 +147,38 @@ fn keys_do_not_expire_in_a_pause() {
     server.pass(1000);
     assert_eq!(expired_keys(&mut server, first), "expired_keys:10");
     assert_eq!(ask(&mut server, second, "randomkey"), "$-1\r\n");
+}
+
+#[test]
+fn a_write_that_meets_a_pause_deletes_its_expired_keys() {
+    let mut settings = Settings::default();
+    settings.security.enable_debug_command = Allowed::Yes;
+    let mut server = HandDriven::new(CORES, settings);
+    let client = server.connect();
+    assert_eq!(server.ask(client, "DEBUG SET-ACTIVE-EXPIRE 0"), "+OK\r\n");
+    for write in [
+        "INCR old",
+        "SETNX old 1",
+        "SET old 1 KEEPTTL",
+        "RPUSH old 1",
+        "MSETNX a 1 b 1 c 1 old 1",
+        "BITOP OR a b c old",
+        "SUNIONSTORE a b c old",
+        "BLPOP a b c old 0",
+        "EVAL \"redis.call('incr', 'old')\" 0",
+    ] {
+        server.ask(client, "FLUSHALL\r\nCONFIG RESETSTAT\r\nSET old 5 PX 10");
+        server.pass(20);
+        for line in ["MULTI", "CLIENT PAUSE 9000 WRITE", write, "EXEC"] {
+            server.ask(client, line);
+        }
+        assert_eq!(
+            expired_keys(&mut server, client),
+            "expired_keys:1",
+            "{write}"
+        );
+        server.ask(client, "CLIENT UNPAUSE");
+    }
 }
 
 #[test]

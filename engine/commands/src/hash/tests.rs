@@ -579,6 +579,8 @@ fn expired_fields_stay_hidden_while_expiry_is_paused() {
             "*2 $1 0 *2 $5 stays $1 1"
         );
         assert_eq!(shard.expire_some(LATER, 1000), 0);
+        // Only a replica also keeps them for writes.
+        shard.own_expiries.keep(true);
         assert_eq!(run_later(&mut shard, "HDEL h a"), ":0");
         assert_eq!(run_later(&mut shard, "HSET h a 2"), ":1");
         assert_eq!(run_later(&mut shard, "HTTL h FIELDS 1 a"), "*1 :-1");

@@ -189,6 +189,7 @@ fn run_seed(seed: u64, kinds: &mut BTreeSet<String>) {
         now.0 += random.below(100) as i64;
         // A replica, or a paused primary, only hides expired keys.
         shard.keep_expired_until = UnixMillis(now.0 + i64::from(random.below(8) == 0));
+        shard.own_expiries.keep(round % 4 < 2);
         if round == 60 {
             cut = image(&shard);
             film.begin(&mut shard);

@@ -1,11 +1,33 @@
-//! Changes of a key's expiry.
+//! Changes of a key's expiry, and the deletion of expired keys.
 
 use super::ShardContext;
+use crate::command::flags::Flags;
 use crate::effect::event::Event;
 use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
 
 impl ShardContext<'_> {
+    /// True if expired keys are hidden but not deleted: on a replica, and for reads during a pause.
+    ///
+    /// A write can meet a pause, as the client's core admits it at another moment than the shard runs it. It has to log the
+    /// deletions, also of keys that it only reads, or its replay would see their old values.
+    #[cold]
+    pub fn keeps_expired(&self) -> bool {
+        let may_write = self
+            .command_flags
+            .intersects(Flags::WRITE | Flags::MAY_REPLICATE);
+        let is_replica = self.shard.own_expiries.is_kept();
+        self.shard.keeps_expired(self.due_by) && (is_replica || !may_write)
+    }
+
+    /// Deletes an expired key that the command accesses, unless such keys are kept.
+    #[cold]
+    pub(super) fn expire_seen(&mut self, key: Key<'_>) {
+        if !self.keeps_expired() {
+            self.shard.expire(self.db, key);
+        }
+    }
+
     /// Sets or removes the expiry of `key`. Returns true if the key exists.
     pub fn set_expiry(&mut self, key: &[u8], expiry: Option<UnixMillis>, event: Event) -> bool {
         let key = self.key(key);
