@@ -1,6 +1,6 @@
 //! Operators that close a gate while other clients' commands have passed it. None of these runs after the change.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use super::super::link::think;
@@ -13,6 +13,7 @@ const READ_ALL: &str = "MGET paused0 paused1 paused2 paused3";
 /// No write is applied between the reply to CLIENT PAUSE and the end of the pause.
 pub(super) fn add_pauses(scene: &mut Scene, tally: &Tally) {
     let is_over = Rc::new(Cell::new(false));
+    add_renewals(scene, is_over.clone());
     for _ in 0..2 {
         let is_over = is_over.clone();
         scene.add_client("paused writer", &[], move |link, dice| {
@@ -55,6 +56,33 @@ pub(super) fn add_pauses(scene: &mut Scene, tally: &Tally) {
             link.ask("CLIENT UNPAUSE");
         }
         is_over.set(true);
+    });
+}
+
+/// A write that finds its key expired has deleted it first, even at the edge of a pause. The event stands for the log's entry.
+fn add_renewals(scene: &mut Scene, is_over: Rc<Cell<bool>>) {
+    scene.ask("CONFIG SET notify-keyspace-events Ex");
+    let mut subscriber = scene.connect(&["SUBSCRIBE __keyevent@0__:expired"]);
+    let renewed = Rc::new(RefCell::new(Vec::<String>::new()));
+    let of_writer = renewed.clone();
+    scene.add_client("renewing writer", &[], move |link, dice| {
+        for number in (0..100).take_while(|_| !is_over.get()) {
+            let key = format!("brief{number}");
+            link.ask(&format!("SET {key} 5 PX 1"));
+            think(dice);
+            if link.ask(&format!("INCR {key}")) == ":1\r\n" {
+                of_writer.borrow_mut().push(key);
+            }
+        }
+    });
+    scene.at_the_end(move |_| {
+        let events: String = subscriber.replies().collect();
+        for key in renewed.take() {
+            assert!(
+                events.lines().any(|line| line == key),
+                "{key} was renewed without its deletion"
+            );
+        }
     });
 }
 
