@@ -113,5 +113,8 @@ fn list_restartable(context: &CoreContext, stopped: Stopped) -> Vec<Admitted> {
 
 fn may_restart(context: &CoreContext, client: &Connection) -> bool {
     let is_looking = |waiter| context.engine.is_looking(waiter);
-    client.hold == Hold::Restartable || client.waiter().is_some_and(is_looking)
+    // The hold also lasts for earlier reads of cold values, which may wait for their client for any time.
+    let is_last = |command| Some(command) == client.last_command;
+    client.hold == Hold::Restartable && client.pipeline.unanswered().any(is_last)
+        || client.waiter().is_some_and(is_looking)
 }

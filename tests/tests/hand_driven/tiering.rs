@@ -203,6 +203,20 @@ fn a_waiting_script_delays_no_command_and_runs_before_a_pause_is_confirmed() {
 }
 
 #[test]
+fn a_pause_does_not_wait_for_the_reads_before_a_finished_script() {
+    for key in ["a", "b", "c"] {
+        with_cold("SET cold value", |scene| {
+            scene.begin_waiting(&format!(
+                "GET cold; EVAL \"return redis.call('INCR', KEYS[1])\" 1 {key}"
+            ));
+            assert_eq!(scene.ask("CLIENT PAUSE 9000 WRITE"), "+OK");
+            scene.ask("CLIENT UNPAUSE");
+            assert_eq!(scene.end_waiting(), "value :1");
+        });
+    }
+}
+
+#[test]
 fn the_waiting_script_of_a_killed_client_writes_nothing_during_a_pause() {
     with_cold("SET {k}a 1", |scene| {
         scene.begin_waiting("EVAL \"return redis.call('INCR', '{k}a')\" 1 {k}");
