@@ -20,7 +20,8 @@ struct Meeting<'a> {
 
 type Case = (&'static str, fn(Meeting<'_>));
 
-const CASES: [Case; 9] = [
+const CASES: [Case; 10] = [
+    ("late readers beside an operator", reads_after_the_operator),
     ("clients that time out", times_out),
     ("clients that send all before they read", reads_last),
     ("clients with too much input", sends_too_much),
@@ -99,6 +100,31 @@ fn reads_last(mut meeting: Meeting<'_>) {
     client.socket.set_window(usize::MAX);
     (0..READS).for_each(|_| assert!(client.reply().len() > LARGE_BYTES));
     (0..3).for_each(|_| assert_eq!(client.reply(), "+OK\r\n"));
+}
+
+/// An operator who waits for earlier commands does not wait for their client to read.
+fn reads_after_the_operator(meeting: Meeting<'_>) {
+    const READS: usize = 60;
+    let Meeting {
+        operator,
+        mut client,
+        dice,
+    } = meeting;
+    let script = format!("EVAL \"return 1\" 1 key{}", dice.below(100));
+    let last = one_of(dice, &[script.as_str(), "SCAN 0"]);
+    client.ask(last);
+    // Small replies let the server take the whole pipeline at once.
+    client.send(&["GET missing"; READS].join("\r\n"));
+    (0..READS).for_each(|_| assert_eq!(client.reply(), "$-1\r\n"));
+    client.socket.set_window(1000);
+    client.send(&("GET large\r\n".repeat(READS) + last));
+    sleep(Duration::from_millis(50));
+    for line in ["CLIENT PAUSE 1 WRITE", "MULTI", "CONFIG GET port", "EXEC"] {
+        operator.ask(line);
+    }
+    client.socket.set_window(usize::MAX);
+    (0..READS).for_each(|_| assert!(client.reply().len() > LARGE_BYTES));
+    assert!(!client.reply().starts_with('-'), "{last}");
 }
 
 fn sends_too_much(mut meeting: Meeting<'_>) {
