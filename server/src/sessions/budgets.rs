@@ -10,16 +10,11 @@ use crate::core::process::Process;
 use config::Settings;
 use engine::command::error::CommandError;
 use engine::resp::outgoing::LARGE;
-use engine::time::SteadyMillis;
 use std::sync::atomic::AtomicI64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
 /// Change in KiB from which a core publishes its use of a budget.
 const STEP_KIB: i64 = 128;
-
-/// Time without reading after which a subscriber may be closed to relieve the budget.
-const STUCK_AFTER: Duration = Duration::from_secs(1);
 
 /// The queues of MULTI have used up their budget.
 pub(super) const QUEUES_FULL: CommandError = CommandError::new(
@@ -78,13 +73,13 @@ impl BufferSizes {
     #[inline]
     pub(crate) fn of(client: &Connection) -> Self {
         let reserved = client.output.expectation.reserved(client.pipeline.depth());
-        let output = client.owed() + client.pipeline.held() + reserved;
+        let output = client.owed() + client.pipeline.held();
         let pushes = if client.gets_pushes() {
             output
         } else {
             client.output.invalidations_of(output)
         };
-        let replies = output - pushes;
+        let replies = output - pushes + reserved;
         let input = client.input.waiting() + client.forwarding.memory();
         let sizes = [input, replies, client.transaction.memory(), pushes];
         BufferSizes(sizes.map(|bytes| (bytes >> 10) as u32))
@@ -144,12 +139,12 @@ impl Connection {
     }
 
     /// True if the client has to be closed while [`Buffer::Pushes`] exceeds its `budget`.
-    pub(super) fn hoards_pushes(&self, budget: u64, now: SteadyMillis) -> bool {
+    pub(super) fn hoards_pushes(&self, budget: u64) -> bool {
         let unread = self.client_size.buffers.bytes(Buffer::Pushes);
         let unread = unread.saturating_sub(self.output.late.into());
         let hoards = !self.is_replica()
             && !self.options.no_evict()
-            && (unread > budget || unread > LARGE as u64 && self.idle(now) >= STUCK_AFTER);
+            && (unread > budget || unread > LARGE as u64 && self.output.is_stuck());
         if hoards {
             tracing::warn!(
                 client = self.id, peer = %self.socket.peer, "Client {} closed, as the unread output of subscribers and monitors exceeds maxmemory",

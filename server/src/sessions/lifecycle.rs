@@ -406,7 +406,7 @@ impl ServerCore {
         let mut slow = Vec::new();
         context.connections.for_each_active(|connection| {
             if connection.owes_too_much(limits, &context.users.users, now)
-                || exceeded_budget.is_some_and(|budget| connection.hoards_pushes(budget, now))
+                || exceeded_budget.is_some_and(|budget| connection.hoards_pushes(budget))
             {
                 slow.push(connection.conn);
             }

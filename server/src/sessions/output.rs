@@ -17,8 +17,8 @@ const MOST_OWED_TO_STRANGERS: u64 = 17 << 10;
 
 /// Maximum size in bytes of the [late messages](ClientOutput::late) that a subscriber may have beyond its limits.
 const MAX_LATE_BYTES: usize = 256 << 20;
-/// Number of periodic checks without progress after which late messages count like others: one second.
-const LATE_FOR_CHECKS: u8 = 10;
+/// Number of periodic checks without progress after which a client is stuck: one second.
+const STUCK_AFTER_CHECKS: u8 = 10;
 /// Number of periodic checks without progress after which a client is reported, if its commands wait for it to read: two seconds.
 const REPORTED_AFTER_CHECKS: u8 = 20;
 
@@ -104,6 +104,11 @@ impl ClientOutput {
             u32::MAX => output,
             bytes => output.min(bytes as usize),
         }
+    }
+
+    /// True if the client has left its output unread for a while. Waiting for the server does not count.
+    pub(super) fn is_stuck(&self) -> bool {
+        self.checks_without_progress >= STUCK_AFTER_CHECKS
     }
 
     /// Notes that the client has read some of its output.
@@ -204,7 +209,7 @@ impl Connection {
         let checks = self.output.checks_without_progress.saturating_add(1);
         self.output.checks_without_progress = checks;
         self.output.is_behind = true;
-        if checks >= LATE_FOR_CHECKS {
+        if self.output.is_stuck() {
             self.output.late = 0;
         }
         if checks >= REPORTED_AFTER_CHECKS

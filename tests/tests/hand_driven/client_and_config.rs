@@ -182,6 +182,22 @@ fn a_write_that_meets_a_pause_deletes_its_expired_keys() {
 }
 
 #[test]
+fn subscribers_that_wait_for_a_slow_core_stay_connected() {
+    let (mut server, [publisher, ..]) = server();
+    server.ask(publisher, "CONFIG SET maxmemory 100mb");
+    let subscribers = [(); 18].map(|()| server.connect());
+    let lines = Vec::from_iter((0..40).map(|room| format!("SUBSCRIBE room{room}")));
+    server.hang(Some(2));
+    for subscriber in subscribers {
+        server.ask(subscriber, &lines.join("\r\n"));
+    }
+    (0..15).for_each(|_| server.pass(100));
+    server.hang(None);
+    server.settle();
+    assert_eq!(server.ask(publisher, "PUBLISH room39 news"), ":18\r\n");
+}
+
+#[test]
 fn a_parameter_is_changed_on_all_cores_before_the_reply() {
     let (mut server, [first, second, third]) = server();
     assert_eq!(
