@@ -171,9 +171,10 @@ impl CoreSessions {
         }
     }
 
-    fn measure_client(&mut self, context: &mut CoreContext, conn: ConnId) {
+    /// As [`CoreSessions::measure_memory`], for a client in the registry.
+    pub(super) fn measure_client(&mut self, context: &mut CoreContext, conn: ConnId) {
         if let Some(mut connection) = context.connections.take(conn) {
-            self.update_size(context, &mut connection);
+            self.measure_memory(context, &mut connection);
             context.connections.put(connection);
         }
     }

@@ -114,15 +114,19 @@ impl Connection {
 impl CoreSessions {
     /// Closes idle clients, and frees input buffers that are not in use.
     pub(super) fn run_client_tasks(&mut self, context: &mut CoreContext) {
-        let mut resumed = Vec::new();
+        let (mut resumed, mut shrunk) = (Vec::new(), Vec::new());
         context.connections.for_each_active(|connection| {
             let idle = connection.idle(context.steady);
             let output = connection.owed();
             self.peaks
                 .note(context.steady, connection.input.capacity(), output);
+            let memory = connection.input.memory();
             connection.input.shrink(idle > INPUT_KEPT);
             if idle > INPUT_KEPT {
                 connection.free_spares();
+            }
+            if connection.input.memory() != memory {
+                shrunk.push(connection.conn);
             }
             connection.check_reading();
             connection.update_admission(&context.process, &context.settings);
@@ -139,6 +143,9 @@ impl CoreSessions {
                     .min(connection.socket.last_active);
             }
         });
+        for conn in shrunk {
+            self.measure_client(context, conn);
+        }
         for conn in resumed {
             context.act(Output::ResumeReceive(conn));
         }

@@ -418,6 +418,7 @@ impl Connection {
         self.pubsub.memory()
             + self.tracked.as_ref().map_or(0, |own| own.memory())
             + self.transaction.memory()
+            + self.waiter().map_or(0, |_| self.pending.memory_of_wait())
             + self.options.memory()
             + self.forwarding.memory()
             + self.memcached.as_ref().map_or(0, |codec| codec.memory())

@@ -24,6 +24,18 @@ impl PendingCommand {
         self.0.get_or_insert_default().args = args;
     }
 
+    /// Approximate bytes that the command takes while it waits for keys. Its core and the shards keep further copies of its
+    /// words, and each key has a queue.
+    pub(super) fn memory_of_wait(&self) -> usize {
+        const COPIES: usize = 3;
+        const BYTES_PER_WORD: usize = 32;
+        let words = self
+            .0
+            .as_ref()
+            .map_or(0, |command| command.args.allocated());
+        COPIES * words + BYTES_PER_WORD * self.args().len()
+    }
+
     /// Arguments of the command.
     pub(crate) fn args(&self) -> Args<'_> {
         self.0

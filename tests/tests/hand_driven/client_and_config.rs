@@ -198,6 +198,34 @@ fn subscribers_that_wait_for_a_slow_core_stay_connected() {
 }
 
 #[test]
+fn freed_buffers_get_no_client_evicted() {
+    let (mut server, [operator, ..]) = server();
+    server.ask(operator, "CONFIG SET maxmemory-clients 400kb");
+    let pool = [(); 10].map(|()| server.connect());
+    for client in pool {
+        // An incomplete request needs a buffer of its own.
+        server.send(client, format!("EXISTS {}", "x".repeat(50_000)).as_bytes());
+        server.settle();
+        assert_eq!(server.ask(client, ""), ":0\r\n");
+        server.pass(3000);
+    }
+    assert!(pool.iter().all(|client| server.is_open(*client)));
+}
+
+#[test]
+fn blocked_commands_count_for_the_memory_of_clients() {
+    let (mut server, [operator, ..]) = server();
+    server.ask(operator, "CONFIG SET maxmemory-clients 400kb");
+    let keys = Vec::from_iter((0..1000).map(|key| format!("q{key}"))).join(" ");
+    let workers = [(); 10].map(|()| server.connect());
+    for worker in workers {
+        server.ask(worker, &format!("BLPOP {keys} 0"));
+    }
+    let open = workers.iter().filter(|worker| server.is_open(**worker));
+    assert!((1..workers.len()).contains(&open.count()));
+}
+
+#[test]
 fn a_parameter_is_changed_on_all_cores_before_the_reply() {
     let (mut server, [first, second, third]) = server();
     assert_eq!(
