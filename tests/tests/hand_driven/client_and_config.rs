@@ -226,6 +226,14 @@ fn blocked_commands_count_for_the_memory_of_clients() {
 }
 
 #[test]
+fn a_key_that_is_watched_again_takes_no_more_memory() {
+    let (mut server, [client, ..]) = server();
+    server.ask(client, "CONFIG SET maxmemory-clients 400kb");
+    let watch = format!("WATCH {}", "x".repeat(10_000));
+    (0..60).for_each(|_| assert_eq!(server.ask(client, &watch), "+OK\r\n"));
+}
+
+#[test]
 fn a_parameter_is_changed_on_all_cores_before_the_reply() {
     let (mut server, [first, second, third]) = server();
     assert_eq!(

@@ -42,7 +42,7 @@ impl ServerCore {
             ));
         }
         let request = next_request(context, connection);
-        let watching = connection.transaction.state().watching.take();
+        let watching = connection.transaction.state().take_watching();
         let locks = if queue.commands.iter().any(needs_steps) {
             steps::lock(context, request, watching, &queue.commands)
         } else {

@@ -26,6 +26,7 @@ use engine::order::core::Watching;
 use engine::session::client::options::ReplyMode;
 use engine::shard::DbIndex;
 pub(crate) use queue::{Queue, QueueSpares, QueuedCommand, leaves_queue};
+use std::collections::BTreeSet;
 
 /// State of a client's transactions. Most clients use none, so it is allocated at the first MULTI or WATCH.
 #[derive(Default)]
@@ -39,10 +40,20 @@ struct State {
     watching: Option<Watching>,
     /// Approximate memory in bytes that the watched keys take on the shards.
     watch_bytes: usize,
+    /// Hashes of the keys that count in `watch_bytes`, except for the first few.
+    counted_keys: BTreeSet<u64>,
     /// Number of keys that WATCH has named.
     watched_keys: usize,
     /// Incomplete reply of a running EXEC.
     assembly: Option<Assembly>,
+}
+
+impl State {
+    fn take_watching(&mut self) -> Option<Watching> {
+        let watching = self.watching.take()?;
+        self.counted_keys.clear();
+        Some(watching)
+    }
 }
 
 impl ClientTransaction {
