@@ -783,7 +783,16 @@ fn request_limits(context: &CoreContext, connection: &Connection) -> RequestLimi
 /// sends too fast.
 fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
     let queue = connection.transaction.queue();
-    let waiting = connection.input.waiting() + queue.map_or(0, |queue| queue.input_bytes);
+    let is_ahead = is_too_far_ahead(context, connection);
+    // Redis would have left this input in the socket. It is bounded, as reading stops now.
+    let is_server_behind =
+        is_ahead && !connection.hold.is_for_others() && !connection.has_to_read();
+    let input = if is_server_behind {
+        0
+    } else {
+        connection.input.waiting()
+    };
+    let waiting = input + queue.map_or(0, |queue| queue.input_bytes);
     // A link carries the requests of many clients.
     let of_others = usize::from(connection.forwarding.is_link()) * MAX_LINK_BYTES;
     if waiting.saturating_sub(of_others) as u64 > context.settings.memory.client_query_buffer_limit
@@ -798,9 +807,19 @@ fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
         context.act(Output::Close(connection.conn));
         return;
     }
-    if is_too_far_ahead(context, connection) && !connection.input.is_paused {
+    if is_ahead && !connection.input.is_paused {
         connection.input.is_paused = true;
         context.act(Output::PauseReceive(connection.conn));
+    }
+}
+
+/// Bytes of input that are buffered for a held client. Many bulk loads together have to fit into `maxmemory-clients`.
+fn read_ahead(context: &CoreContext, connection: &Connection) -> usize {
+    let room = Buffer::Input.room(context, connection, READ_AHEAD);
+    let memory = &context.settings.memory;
+    match memory.maxmemory_clients.of(memory.maxmemory.bytes()) {
+        0 => room,
+        limit => room.min(limit as usize / 128),
     }
 }
 
@@ -809,8 +828,7 @@ fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
 fn is_too_far_ahead(context: &CoreContext, connection: &Connection) -> bool {
     let (waiting, hold) = (connection.input.waiting(), connection.hold);
     let is_much = waiting > FORWARDING_READ_AHEAD
-        && (hold == Hold::Forwarding
-            || waiting > Buffer::Input.room(context, connection, READ_AHEAD));
+        && (hold == Hold::Forwarding || waiting > read_ahead(context, connection));
     is_much
         && match hold {
             Hold::None => connection.input.is_ready,

@@ -234,6 +234,19 @@ fn a_key_that_is_watched_again_takes_no_more_memory() {
 }
 
 #[test]
+fn a_bulk_load_that_waits_for_a_slow_core_is_within_the_limit_of_input() {
+    let (mut server, [client, ..]) = server();
+    server.ask(client, "CONFIG SET client-query-buffer-limit 1mb");
+    let value = "x".repeat(2000);
+    let writes = Vec::from_iter((0..1000).map(|key| format!("SET key{key} {value}")));
+    server.hang(Some(2));
+    let early = server.ask(client, &writes.join("\r\n"));
+    server.hang(None);
+    server.settle();
+    assert_eq!(early + &server.take_text(client), "+OK\r\n".repeat(1000));
+}
+
+#[test]
 fn a_parameter_is_changed_on_all_cores_before_the_reply() {
     let (mut server, [first, second, third]) = server();
     assert_eq!(
