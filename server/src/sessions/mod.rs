@@ -363,7 +363,9 @@ impl Connection {
 
     /// Changes the ACL user. `authenticated` is true if the client has logged in or needs no password.
     pub(crate) fn set_user(&mut self, user: Arc<User>, authenticated: bool) {
+        let was_authenticated = self.login.was_authenticated || self.login.is_authenticated();
         self.login = Login::new(user, authenticated);
+        self.login.was_authenticated = was_authenticated;
         self.update_gates();
     }
 

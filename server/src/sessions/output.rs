@@ -12,7 +12,7 @@ use engine::time::SteadyMillis;
 use engine::value::string::shared::SharedBytes;
 use runtime::net::ConnId;
 
-/// Maximum size in bytes of the unread replies of a client that has not authenticated: a 16 KiB buffer and a little more.
+/// Maximum size in bytes of the unread replies of a client that has never authenticated: a 16 KiB buffer and a little more.
 const MOST_OWED_TO_STRANGERS: u64 = 17 << 10;
 
 /// Maximum size in bytes of the [late messages](ClientOutput::late) that a subscriber may have beyond its limits.
@@ -248,7 +248,9 @@ impl Connection {
         let late = (self.output.late as usize).saturating_sub(self.pipeline.held());
         let owed = self.owed().saturating_sub(late) as u64;
         let too_much = self.exceeds(limit, owed, now)
-            || owed > MOST_OWED_TO_STRANGERS && self.is_stranger(users);
+            || owed > MOST_OWED_TO_STRANGERS
+                && self.is_stranger(users)
+                && !self.login.was_authenticated;
         if too_much {
             tracing::warn!(
                 client = self.id, peer = %self.socket.peer, "Client {} closed for overcoming of output buffer limits.",

@@ -31,6 +31,8 @@ pub(crate) struct Login {
     is_authenticated: bool,
     /// True if commands need an ACL check, because the client has not logged in or its user has restrictions.
     is_checked: bool,
+    /// True if the client was authenticated at an earlier time, such as before RESET.
+    pub(super) was_authenticated: bool,
 }
 
 impl Login {
@@ -39,6 +41,7 @@ impl Login {
         Login {
             is_checked: !(is_authenticated && user.is_unrestricted()),
             is_authenticated,
+            was_authenticated: false,
             user,
         }
     }

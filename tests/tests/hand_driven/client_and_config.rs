@@ -247,6 +247,30 @@ fn a_bulk_load_that_waits_for_a_slow_core_is_within_the_limit_of_input() {
 }
 
 #[test]
+fn the_reply_to_reset_can_be_skipped() {
+    let (mut server, [client, ..]) = server();
+    assert_eq!(server.ask(client, "CLIENT REPLY SKIP\r\nRESET"), "");
+    assert_eq!(
+        server.ask(client, "CLIENT REPLY OFF\r\nRESET"),
+        "+RESET\r\n"
+    );
+}
+
+#[test]
+fn reset_keeps_the_replies_from_before_the_logout() {
+    let (mut server, [client, ..]) = server();
+    server.ask(
+        client,
+        "SETRANGE key 50000 x\r\nCONFIG SET requirepass secret",
+    );
+    assert!(
+        server
+            .ask(client, "GET key\r\nRESET")
+            .ends_with("x\r\n+RESET\r\n")
+    );
+}
+
+#[test]
 fn a_parameter_is_changed_on_all_cores_before_the_reply() {
     let (mut server, [first, second, third]) = server();
     assert_eq!(

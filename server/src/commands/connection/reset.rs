@@ -56,13 +56,19 @@ fn reset(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done
     connection.end_queue();
     connection.set_protocol(Protocol::Resp2);
     connection.db = DbIndex(0);
+    // RESET ends CLIENT REPLY OFF before its reply, but SKIP applies to it.
+    let answered = if connection.options.has_replies() {
+        Answered::Now
+    } else {
+        Answered::Unmuted
+    };
     connection.options.reset();
     connection.cluster = Default::default();
     let is_open = user.is_open();
     connection.set_user(user, is_open);
     note_login(connection, None);
     reply.simple("RESET");
-    Ok(Answered::Unmuted)
+    Ok(answered)
 }
 
 fn quit(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
