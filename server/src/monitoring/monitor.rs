@@ -126,84 +126,87 @@ impl CoreMonitoring {
     }
 }
 
-impl ServerCore {
-    /// Reports a command of `connection` to the monitoring clients that select it.
-    #[inline(never)]
-    pub(crate) fn show_command(
-        &mut self,
-        connection: &mut Connection,
-        command: CommandId,
-        args: &Args<'_>,
-    ) {
-        let selected = self.monitoring.select(&mut self.context, |filter| {
-            filter.admits_client(connection.login.user().name(), connection.options.name())
-                && filter.admits_command(command, args)
-        });
-        if selected.is_empty() || args.is_empty() || !is_shown(command) {
-            return;
-        }
-        let now = since_epoch();
-        let line = |from: String| monitor::line(now, connection.db, &from, args);
-        let lines = Lines::new(
-            selected,
-            || line(monitor::address(&connection.socket.peer)),
-            || line(connection.identity().to_string()),
-        );
-        self.show_lines(Some(connection), lines);
+/// Reports a command of `connection` to the monitoring clients that select it.
+#[inline(never)]
+pub(crate) fn show_command(
+    core: &mut ServerCore,
+    connection: &mut Connection,
+    command: CommandId,
+    args: &Args<'_>,
+) {
+    let selected = core.monitoring.select(&mut core.context, |filter| {
+        filter.admits_client(connection.login.user().name(), connection.options.name())
+            && filter.admits_command(command, args)
+    });
+    if selected.is_empty() || args.is_empty() || !is_shown(command) {
+        return;
     }
+    let now = since_epoch();
+    let line = |from: String| monitor::line(now, connection.db, &from, args);
+    let lines = Lines::new(
+        selected,
+        || line(monitor::address(&connection.socket.peer)),
+        || line(connection.identity().to_string()),
+    );
+    show_lines(core, Some(connection), lines);
+}
 
-    /// Reports a command that a script of `client` has called. `served` is the connection whose command is running, if any.
-    pub(crate) fn show_script_command(
-        &mut self,
-        served: Option<&mut Connection>,
-        client: &ClientIdentity,
-        call: &ScriptCommand,
-    ) {
-        let args = &call.args.as_args();
-        let selected = self.monitoring.select(&mut self.context, |filter| {
-            filter.admits_client(&client.user, &client.name)
-                && call
-                    .command
-                    .is_none_or(|command| filter.admits_command(command, args))
-        });
-        if !selected.is_empty() {
-            let line = |from: &str| monitor::line(call.at, call.db, from, args);
-            let lines = Lines::new(selected, || line("lua"), || line(&format!("lua {client}")));
-            self.show_lines(served, lines);
-        }
+/// Reports a command that a script of `client` has called. `served` is the connection whose command is running, if any.
+pub(crate) fn show_script_command(
+    core: &mut ServerCore,
+    served: Option<&mut Connection>,
+    client: &ClientIdentity,
+    call: &ScriptCommand,
+) {
+    let args = &call.args.as_args();
+    let selected = core.monitoring.select(&mut core.context, |filter| {
+        filter.admits_client(&client.user, &client.name)
+            && call
+                .command
+                .is_none_or(|command| filter.admits_command(command, args))
+    });
+    if !selected.is_empty() {
+        let line = |from: &str| monitor::line(call.at, call.db, from, args);
+        let lines = Lines::new(selected, || line("lua"), || line(&format!("lua {client}")));
+        show_lines(core, served, lines);
     }
+}
 
-    /// Sends lines to the monitoring clients of all cores.
-    fn show_lines(&mut self, served: Option<&mut Connection>, lines: Lines) {
-        let time = MonotonicClock.now();
-        let monitors = &self.context.process.records.monitors;
-        let elsewhere = monitors.elsewhere(self.context.me());
-        self.show_here(served, &lines, time);
-        if !elsewhere.is_empty() {
-            let task = move |core: &mut ServerCore| core.show_here(None, &lines, time);
-            self.context.tell(elsewhere.into_iter(), task);
-        }
+/// Sends lines to the monitoring clients of all cores.
+fn show_lines(core: &mut ServerCore, served: Option<&mut Connection>, lines: Lines) {
+    let time = MonotonicClock.now();
+    let monitors = &core.context.process.records.monitors;
+    let elsewhere = monitors.elsewhere(core.context.me());
+    show_here(core, served, &lines, time);
+    if !elsewhere.is_empty() {
+        let task = move |core: &mut ServerCore| show_here(core, None, &lines, time);
+        core.context.tell(elsewhere.into_iter(), task);
     }
+}
 
-    /// Sends lines to the monitoring clients of this core.
-    fn show_here(&mut self, mut served: Option<&mut Connection>, lines: &Lines, time: Stamp) {
-        let mut pushed = 0;
-        for conn in &self.monitoring.clients {
-            self.context
-                .with_connection(*conn, served.as_deref_mut(), |client| {
-                    if let Some(line) = client
-                        .monitoring
-                        .filter()
-                        .and_then(|filter| lines.for_client(filter))
-                        && client.takes_pushes_of(time)
-                    {
-                        client.push_message(line);
-                        pushed += line.len();
-                    }
-                });
-        }
-        self.note_pushed(pushed);
+/// Sends lines to the monitoring clients of this core.
+fn show_here(
+    core: &mut ServerCore,
+    mut served: Option<&mut Connection>,
+    lines: &Lines,
+    time: Stamp,
+) {
+    let mut pushed = 0;
+    for conn in &core.monitoring.clients {
+        core.context
+            .with_connection(*conn, served.as_deref_mut(), |client| {
+                if let Some(line) = client
+                    .monitoring
+                    .filter()
+                    .and_then(|filter| lines.for_client(filter))
+                    && client.takes_pushes_of(time)
+                {
+                    client.push_message(line);
+                    pushed += line.len();
+                }
+            });
     }
+    core.note_pushed(pushed);
 }
 
 /// Starts MONITOR for a connection.

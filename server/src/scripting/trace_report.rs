@@ -4,6 +4,7 @@ use super::traces::{Calls, CountedBy, DeniedTo, Observed, Outcome};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::monitoring::identify;
+use crate::monitoring::monitor::show_script_command;
 use crate::sessions::Connection;
 use crate::sessions::users::note_denied;
 use engine::order::ShardId;
@@ -62,7 +63,7 @@ fn publish_observed(
         None => ClientIdentity::default(),
     };
     for call in &observed.monitored {
-        core.show_script_command(served.as_deref_mut(), &client, call);
+        show_script_command(core, served.as_deref_mut(), &client, call);
     }
     for command in &observed.audited {
         audit::log(&format!("{command} in a script"), &client);

@@ -13,8 +13,10 @@ use super::{Connection, Hold};
 use crate::commands::call::{Answered, Call};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::monitoring::monitor::show_command;
 use crate::monitoring::note_time;
 use crate::scripting::trace_report::publish_script_traces;
+use crate::snapshot::flush::hold_reply_of_flush;
 use crate::tracking::invalidation::notify_readers;
 use data::resp::spliced::bulk_len;
 use engine::command::args::{Args, OwnedArgs};
@@ -72,7 +74,7 @@ impl ServerCore {
             return stop_command(&mut self.context, connection, id, args, muted, stop);
         }
         if matches!(row.run, Run::EveryShard { .. }) && id.is(Known::FlushAll) {
-            self.hold_reply_of_flush(connection, id);
+            hold_reply_of_flush(self, connection, id);
         }
         match row.run {
             Run::Session(_) => self.run_session(connection, id, args, muted),
@@ -124,7 +126,7 @@ impl ServerCore {
     fn inform_observers(&mut self, connection: &mut Connection, id: CommandId, args: &Args<'_>) {
         // EXEC is reported to MONITOR clients after its commands, when all of them have finished.
         if self.monitoring.is_active && !connection.transaction.is_running() {
-            self.show_command(connection, id, args);
+            show_command(self, connection, id, args);
         }
         if matches!(table().row(id).run, Run::Script) {
             // The script may have become slow.

@@ -10,6 +10,7 @@ use super::dispatch::{count_reply, next_request};
 use super::gates::flags::WRITES;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::monitoring::monitor::show_command;
 use crate::tracking::invalidation::notify_readers;
 use engine::command::flags::Flags;
 use engine::order::core::Request;
@@ -88,7 +89,7 @@ impl ServerCore {
     #[cold]
     fn show_run(&mut self, connection: &mut Connection, commands: Commands<'_>, count: usize) {
         for (entry, args) in commands.take(count) {
-            self.show_command(connection, entry.command, &args);
+            show_command(self, connection, entry.command, &args);
         }
         // The next command has not caused this work.
         self.context.engine.shard().meter.start();

@@ -77,25 +77,24 @@ impl FlushReplies {
     }
 }
 
-impl ServerCore {
-    /// Lets the reply to the FLUSHALL that runs next wait for its snapshot, as a kill would bring the keys back until then.
-    #[cold]
-    pub(crate) fn hold_reply_of_flush(&mut self, connection: &mut Connection, id: CommandId) {
-        let settings = &self.context.settings;
-        // With an AOF no start reads the snapshot, and during DEBUG PAUSE-CRON none is written.
-        if settings.snapshot.save.0.is_empty()
-            || settings.append_only.appendonly
-            || self.cron.paused
-        {
-            return;
-        }
-        let (core, client) = (self.context.me(), connection.next_client());
-        connection.pipeline.wait(id, true);
-        self.snapshot
-            .flush_replies
-            .flushing
-            .push(Fence { core, client });
+/// Lets the reply to the FLUSHALL that runs next wait for its snapshot, as a kill would bring the keys back until then.
+#[cold]
+pub(crate) fn hold_reply_of_flush(
+    core: &mut ServerCore,
+    connection: &mut Connection,
+    id: CommandId,
+) {
+    let settings = &core.context.settings;
+    // With an AOF no start reads the snapshot, and during DEBUG PAUSE-CRON none is written.
+    if settings.snapshot.save.0.is_empty() || settings.append_only.appendonly || core.cron.paused {
+        return;
     }
+    let fence = Fence {
+        core: core.context.me(),
+        client: connection.next_client(),
+    };
+    connection.pipeline.wait(id, true);
+    core.snapshot.flush_replies.flushing.push(fence);
 }
 
 impl CoreSnapshots {

@@ -9,7 +9,7 @@
 
 pub(crate) mod core_state;
 pub mod decode;
-mod flush;
+pub(crate) mod flush;
 pub(crate) mod gates;
 pub(crate) mod moves;
 pub(crate) mod refusal;

@@ -6,6 +6,7 @@ use crate::core::context::CoreContext;
 use crate::core::{ServerCore, modules};
 use crate::log::replay::is_replay;
 use crate::monitoring::audit::{Attempt, is_login};
+use crate::monitoring::monitor::show_command;
 use crate::monitoring::note_time;
 use crate::replication::replica::apply::is_stream;
 use crate::sessions::dispatch::end_caching;
@@ -233,7 +234,7 @@ impl ServerCore {
             return;
         }
         for queued in assembly.queue.get(begin..end).unwrap_or_default() {
-            self.show_command(connection, queued.command, &queued.args.as_args());
+            show_command(self, connection, queued.command, &queued.args.as_args());
         }
     }
 
@@ -242,7 +243,7 @@ impl ServerCore {
         if self.monitoring.is_active
             && let Some(exec) = table().id_of(Known::Exec)
         {
-            self.show_command(connection, exec, &assembly.exec.as_args());
+            show_command(self, connection, exec, &assembly.exec.as_args());
         }
     }
 }
