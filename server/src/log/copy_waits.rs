@@ -122,9 +122,10 @@ pub(crate) fn known_copies(context: &CoreContext, connection: &Connection) -> Fo
 
 /// Returns a log position above all writes of `connection` that have run.
 fn written_below(context: &CoreContext, connection: &Connection) -> LogPosition {
-    match connection.replication.written() == Some(ReplicationOffset::default()) {
-        true => LogPosition::default(),
-        false => context.engine.logged_own(),
+    if connection.replication.has_written() {
+        context.engine.logged_own()
+    } else {
+        LogPosition::default()
     }
 }
 

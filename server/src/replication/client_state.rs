@@ -6,12 +6,20 @@ use replication::members::reign::ReignNumber;
 use replication::primary::{Introduction, Link, ReplicaId};
 use storage::replication::primary::link::{Greeted, ReplicaLink, Supply};
 
+/// The place of a client's writes in the replication stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Written {
+    Nothing,
+    /// The client has written since the offset was last determined.
+    Undetermined,
+    /// This offset covers them. It is 0 on a server that has had no replica.
+    Before(ReplicationOffset),
+}
+
 /// A client's writes as replicas acknowledge them, and its link if the client is a replica itself.
 #[derive(Debug)]
 pub(crate) struct ClientReplication {
-    /// Replication offset that covers all writes of this client, 0 if there are none. `None` if the client has written since
-    /// the offset was determined.
-    pub(super) written: Option<ReplicationOffset>,
+    pub(super) written: Written,
     /// Period as primary in which the client has begun a write whose reply has to wait for replicas.
     pub(super) unconfirmed: Option<ReignNumber>,
     /// Replication state, if the client is a replica or is about to become one.
@@ -23,7 +31,7 @@ pub(crate) struct ClientReplication {
 impl Default for ClientReplication {
     fn default() -> Self {
         ClientReplication {
-            written: Some(ReplicationOffset::default()),
+            written: Written::Nothing,
             unconfirmed: None,
             replica: None,
             is_primary: false,
@@ -35,7 +43,7 @@ impl ClientReplication {
     /// Notes that the client runs a command that may write.
     #[inline]
     pub(crate) fn note_write(&mut self) {
-        self.written = None;
+        self.written = Written::Undetermined;
     }
 
     /// Notes that the only command whose reply would wait for replicas has not run.
@@ -45,7 +53,16 @@ impl ClientReplication {
 
     /// Replication offset that covers all writes of this client, 0 if there are none. `None` if it is not determined.
     pub(crate) fn written(&self) -> Option<ReplicationOffset> {
-        self.written
+        match self.written {
+            Written::Nothing => Some(ReplicationOffset::default()),
+            Written::Undetermined => None,
+            Written::Before(offset) => Some(offset),
+        }
+    }
+
+    /// True if the client has ever run a command that may write.
+    pub(crate) fn has_written(&self) -> bool {
+        self.written != Written::Nothing
     }
 
     /// Capabilities and address that the client reports before it becomes a replica.

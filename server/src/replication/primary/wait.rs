@@ -11,6 +11,7 @@
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::log::copy_waits::check_copy_wait;
+use crate::replication::client_state::Written;
 use crate::replication::core_state::CoreReplication;
 use crate::sessions::Connection;
 use crate::sessions::unblock::UNBLOCKED;
@@ -107,7 +108,7 @@ pub(crate) fn wait_for_replicas(
     wanted: usize,
     deadline: Option<SteadyMillis>,
 ) -> Option<usize> {
-    let target = connection.replication.written;
+    let target = connection.replication.written();
     if let Some(target) = target {
         let count = count_acknowledged(&core.context, target);
         if count >= wanted {
@@ -153,7 +154,7 @@ fn learn_offset(core: &mut ServerCore, client: Client, offset: ReplicationOffset
     let Some(connection) = core.context.connections.get_mut(conn).filter(waits) else {
         return;
     };
-    connection.replication.written = Some(offset);
+    connection.replication.written = Written::Before(offset);
     if let Some(wait) = core.replication.waits.0.get_mut(&client.connection) {
         wait.target = Some(offset);
         let count = count_acknowledged(&core.context, offset);
