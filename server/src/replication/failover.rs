@@ -54,21 +54,23 @@ impl CoreReplication {
 
 /// Starts a failover. The client `waiting` gets OK once writes are paused, or an error.
 pub(crate) fn begin_failover(context: &mut CoreContext, order: Order, waiting: Waiting) {
-    let accept =
-        move |core: &mut ServerCore| core.replication.accept_failover(&mut core.context, &order);
-    context.ask_one(ShardId(0), accept, move |core, result| {
-        let attempt = match result {
+    let home = context.me();
+    context.tell_one(ShardId(0), move |core| {
+        let context = &mut core.context;
+        let attempt = match core.replication.accept_failover(context, &order) {
             Ok(attempt) => attempt,
-            Err(why) => return core.reply_to(waiting, |_, _| Err(why)),
+            Err(why) => {
+                let refuse = move |core: &mut ServerCore| core.reply_to(waiting, |_, _| Err(why));
+                return context.tell_unless_parked(home, refuse);
+            }
+        };
+        let confirm = move |core: &mut ServerCore, waiting: Waiting| {
+            let reply = move |core: &mut ServerCore| core.reply_ok(waiting);
+            core.context.tell_unless_parked(home, reply);
         };
         let complete = move |core: &mut ServerCore| writes_paused(core, attempt);
-        pause_writes(
-            &mut core.context,
-            Reason::Failover,
-            waiting,
-            ServerCore::reply_ok,
-            complete,
-        );
+        // The pause is sent in the step that accepts, so that the end of the failover can't overtake it.
+        pause_writes(context, Reason::Failover, waiting, confirm, complete);
     });
 }
 

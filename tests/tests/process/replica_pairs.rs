@@ -307,3 +307,35 @@ fn a_replica_applies_transactions_if_exec_is_renamed() {
         ask(&mut at_replica, "DBSIZE").number() == Some(2)
     });
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn a_failover_that_is_aborted_at_once_leaves_no_pause() {
+    let primary = Server::with_options(1, OPTIONS);
+    let replica = start_replica(false, &primary);
+    until_linked(&mut connect(replica.address()));
+    replica.freeze();
+    let mut client = connect(primary.address());
+    for _ in 0..5 {
+        assert!(ask(&mut client, "SET before 1").is_ok());
+        ask_together(&primary, &["FAILOVER", "FAILOVER ABORT"]);
+        ask(&mut client, "FAILOVER ABORT");
+        assert!(ask(&mut client, "SET after 1").is_ok());
+    }
+}
+
+/// Lets the commands arrive at the same moment, each from its own client, and awaits the replies.
+fn ask_together(server: &Server, commands: &[&str]) {
+    let mut clients = Vec::from_iter(commands.iter().map(|_| connect(server.address())));
+    for client in &mut clients {
+        ask(client, "PING");
+    }
+    server.freeze();
+    for (client, command) in clients.iter_mut().zip(commands) {
+        client.queue(command).send().expect("it is connected");
+    }
+    server.thaw();
+    for client in &mut clients {
+        client.read().expect("the server replies");
+    }
+}
