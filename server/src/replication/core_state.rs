@@ -33,6 +33,8 @@ pub(crate) struct CoreReplication {
     pub(super) heartbeat: Heartbeat,
     /// On core 0: the number of the last failover.
     pub(super) failover_attempt: u64,
+    /// On core 0: the number of changes of role that have begun and not ended.
+    pub(super) role_changes: usize,
     /// On core 0: the link to the primary.
     pub(super) followed: Option<Box<Followed>>,
     /// On core 0: takeovers of a forced failover, which wait for the rest of the old primary's stream.

@@ -339,3 +339,22 @@ fn ask_together(server: &Server, commands: &[&str]) {
         client.read().expect("the server replies");
     }
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn overlapping_changes_of_role_leave_one_link() {
+    let [primary, other, replica] = [(); 3].map(|()| Server::with_options(1, OPTIONS));
+    let [wanted, detour] = [&primary, &other].map(|server| format!("REPLICAOF 127.0.0.1 {}", server.address().port()));
+    let (mut at_primary, mut at_replica) = (connect(primary.address()), connect(replica.address()));
+    for first in [detour.as_str(), "REPLICAOF NO ONE", detour.as_str()] {
+        ask_together(&replica, &[first, wanted.as_str()]);
+        ask(&mut at_replica, &wanted);
+        until_linked(&mut at_replica);
+        ask(&mut at_primary, "INCR counter");
+        assert_same(&mut at_primary, &mut at_replica);
+        until("only this client and one link remain", || {
+            let clients = ask(&mut at_primary, "CLIENT LIST").to_string();
+            clients.matches(" laddr=").count() == 2
+        });
+    }
+}

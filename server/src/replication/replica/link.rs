@@ -579,10 +579,11 @@ fn connect(core: &mut ServerCore, followed: &mut Followed) {
 /// Handles an event of the connection to the primary.
 pub(crate) fn primary_event(core: &mut ServerCore, peer: PeerId, event: PeerEvent<'_>) {
     let context = &mut core.context;
-    let Some(mut followed) = core.replication.followed.take() else {
+    let current = &mut core.replication.followed;
+    let Some(mut followed) = current.take_if(|followed| followed.peer == Some(peer)) else {
+        debug_assert!(current.is_none(), "former connections are ended");
         return core.peers.hang_up(context, peer);
     };
-    debug_assert_eq!(followed.peer, Some(peer), "former connections are ended");
     let mut actions = Vec::new();
     match event {
         PeerEvent::Opened { .. } => {}

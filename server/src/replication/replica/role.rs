@@ -60,6 +60,7 @@ enum RoleChange {
 impl CoreReplication {
     /// On core 0, while all locks are held and nothing else runs: starts the new role.
     fn begin_role(&mut self, context: &mut CoreContext) {
+        self.role_changes -= 1;
         let former = self.followed.take();
         match context.settings.replication.replicaof.clone() {
             Some(primary) => self.begin_to_follow(context, primary, former),
@@ -92,6 +93,10 @@ impl CoreReplication {
         resign_as_member(context);
         let mut followed = Followed::new(primary, applying, is_resumable);
         followed.is_unrelated = is_unrelated;
+        if self.role_changes > 0 {
+            // An overlapping change will replace this link, and relies on having stopped the stream.
+            followed.link.stop();
+        }
         self.followed = Some(Box::new(followed));
     }
 
@@ -259,6 +264,7 @@ pub(in crate::replication) fn begin_role_change(
         let following = &core.context.process.replication.following;
         following.set(ReplicationRole::Disconnected, Some(report));
     }
+    core.replication.role_changes += 1;
     leave_primary(core);
     let mut settings = (*core.context.settings).clone();
     // No tool returns to a server that has changed its role, and with the mode it would never evict or expire keys again.
