@@ -144,7 +144,9 @@ pub(super) fn admit(
     }
     // Replicas of an open primary have their data from it.
     let own = replication.history().id();
-    let is_own = request.is_some_and(|request| request.history == own);
+    // A replica at the very position of the loaded snapshot has the same data.
+    let loaded = replication.history().former().filter(|loaded| loaded.end.0 > 0);
+    let is_own = request.is_some_and(|request| request.history == own || loaded.is_some_and(|loaded| loaded.id == request.history && loaded.end == request.offset));
     let holding = match is_own {
         true => Holding::Nothing,
         false => replica.holding,
@@ -184,13 +186,18 @@ fn run_without_link(context: &mut CoreContext) {
         release_clients(context);
     }
     count_data(context, |core, Count { has_keys, .. }| {
+        let has_data = has_keys || has_definitions(&core.context);
         let replication = &core.context.process.replication;
         let report = replication.following.report().filter(|it| it.was_joined);
         let lost = report.and_then(|report| report.lost);
-        replication.guard.lock().holding = match has_keys {
-            true if lost.is_some_and(|at| core.context.steady.0 - at.0 < RECENT) => Holding::Recent,
-            true => Holding::Keys,
-            false => Holding::Nothing,
+        let is_recent = lost.is_some_and(|at| core.context.steady.0 - at.0 < RECENT);
+        // Old definitions alone don't count: the primary may have loaded newer ones.
+        replication.guard.lock().holding = if has_data && is_recent {
+            Holding::Recent
+        } else if has_keys {
+            Holding::Keys
+        } else {
+            Holding::Nothing
         };
     });
 }
@@ -214,8 +221,9 @@ fn run_on_primary(context: &mut CoreContext) {
 }
 
 fn begin_as_primary(core: &mut ServerCore, Count { has_keys, changes }: Count) {
+    let has_loaded = changes > 0 || has_definitions(&core.context);
     // Keys that the AOF has deleted again are not lost.
-    let has_keys = has_keys || (core.context.settings.append_only.appendonly && changes > 0);
+    let has_keys = has_keys || (core.context.settings.append_only.appendonly && has_loaded);
     let start = Former {
         id: ReplicationId::NONE,
         end: ReplicationOffset::default(),
@@ -243,6 +251,13 @@ fn begin_as_primary(core: &mut ServerCore, Count { has_keys, changes }: Count) {
             state.stage = restart.map_or(Stage::Trusted, Stage::Restarted);
         }
     });
+}
+
+/// True if there are function libraries or search indexes, which a full sync replaces like keys.
+fn has_definitions(context: &CoreContext) -> bool {
+    let catalog = context.engine.shard_ref().catalog();
+    let has_indexes = catalog.all().next().is_some();
+    has_indexes || !context.process.scripting.libraries.sources().is_empty()
 }
 
 /// Summary of the data of one core, or of all.

@@ -585,3 +585,15 @@ fn planned_switches_in_a_row_lose_nothing() {
     }
     println!("{switches} planned switches, longest pause {longest:.2?}");
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_with_only_an_index_takes_over_from_an_empty_primary() {
+    let mut pair = Pair::start("only-index", Watcher::Darter, &[]);
+    assert!(say(&pair.primary, "FT.CREATE kept SCHEMA t TEXT").is_ok());
+    say(&pair.primary, "DEL a");
+    until("the key is gone", || say(&pair.replica, "GET a").is_null());
+    pair.restart_primary();
+    until("a failover", || say(&pair.replica, "ROLE").to_string().contains("master"));
+    assert!(say(&pair.replica, "FT._LIST").to_string().contains("kept"));
+}
