@@ -144,6 +144,25 @@ fn replaced(old: &Options, saved: &Options, state: &[Directive]) -> OrderedSet<W
     valid.map(|(_, key)| key.to_vec()).collect()
 }
 
+/// False if the state comes from another configuration than `written`: one with another ID, or with no group in common.
+pub(crate) fn fits(written: &[Directive], state: &[Directive]) -> bool {
+    let lines = state.iter().filter(|line| line.name == b"sentinel");
+    let old = options(written.iter().map(|line| &line.words));
+    let saved = options(lines.map(|line| &line.words));
+    let replaced = replaced(&old, &saved, state);
+    let id = vec![b"myid".to_vec()];
+    if old.contains_key(&id) && saved.contains_key(&id) {
+        return old.get(&id) == saved.get(&id);
+    }
+    let is_group = |key: &&Words| key[0] == b"monitor";
+    let mut groups = old.keys().filter(is_group).peekable();
+    if groups.peek().is_none() {
+        // Commands must have added all groups.
+        return saved.keys().filter(is_group).all(|key| replaced.contains(key));
+    }
+    groups.any(|key| saved.contains_key(key) || replaced.contains(key))
+}
+
 /// The lines with which a Sentinel starts: those of the operator, with the changes that still count.
 pub(crate) fn apply(written: &[Directive], state: &[Directive]) -> Vec<Directive> {
     let lines: Vec<&Directive> = state.iter().filter(|it| it.name == b"sentinel").collect();

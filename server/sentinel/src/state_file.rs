@@ -60,7 +60,7 @@ impl StateFile {
             }
         };
         let base = folder.join(file.file_name().unwrap_or_default());
-        let (place, state) = ClaimedFile::existing(&base, settings.main_port())?.unzip();
+        let (place, state) = ClaimedFile::existing(&base, settings.main_port(), written)?.unzip();
         let lines = match state {
             Some(state) => overlay::apply(written, &state),
             None => written.to_vec(),
@@ -234,6 +234,25 @@ mod tests {
         let busy = io::Error::from_raw_os_error(libc::EBUSY);
         let full = io::Error::from_raw_os_error(libc::ENOSPC);
         assert!(!can_be_replaced(&busy) && can_be_replaced(&full));
+    }
+
+    #[test]
+    fn the_state_of_another_port_is_taken_only_with_a_like_configuration() {
+        let folder = Folder::new("unlike");
+        let state = "port 1\nsentinel myid a\nsentinel monitor g h 1 1\nreplaces - myid\n";
+        std::fs::write(folder.0.join("s.conf.state"), state).expect("the file can be written");
+        for (text, is_taken) in [
+            ("", false),
+            ("sentinel monitor other h 1 1\n", false),
+            ("sentinel myid b\nsentinel monitor g h 1 1\n", false),
+            ("sentinel monitor g h 1 1\n", true),
+        ] {
+            let origin = config::directive::Origin::Flags;
+            let lines = config::redis_file::directives(text.as_bytes(), origin);
+            let written: Vec<Directive> = lines.map(|line| line.expect("it is valid")).collect();
+            let found = ClaimedFile::existing(&folder.0.join("s.conf"), 2, &written);
+            assert_eq!(found.expect("it is readable").is_some(), is_taken, "{text}");
+        }
     }
 
     #[test]

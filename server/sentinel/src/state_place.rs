@@ -44,18 +44,23 @@ impl ClaimedFile {
         }
     }
 
-    /// Takes an existing state that no running Sentinel uses, preferably one that was saved with this port.
+    /// Takes an existing state that no running Sentinel uses, preferably one that was saved with this port. One of another
+    /// port must fit the `sentinel` lines `written`.
     ///
     /// # Errors
     /// A state can't be read.
     pub(crate) fn existing(
         first: &Path,
         port: u16,
+        written: &[Directive],
     ) -> Result<Option<(ClaimedFile, Vec<Directive>)>, String> {
         let mut found = Vec::new();
         for path in paths(first).filter(|path| path.exists()) {
-            let is_others = overlay::port(&read(&path)?).is_some_and(|other| other != port);
-            found.push((is_others, path));
+            let state = read(&path)?;
+            let is_others = overlay::port(&state).is_some_and(|other| other != port);
+            if !is_others || overlay::fits(written, &state) {
+                found.push((is_others, path));
+            }
         }
         found.cold_sort_by_key(|(is_others, _)| *is_others);
         let mut free = found.into_iter();
