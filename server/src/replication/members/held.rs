@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 
 /// Sent in place of the first unconfirmed reply. The connection is closed after it: the replies to a pipeline are held as
 /// bytes, so they can't be replaced one by one.
-const UNCONFIRMED: &[u8] = b"-UNCONFIRMED Too few replicas have confirmed the write. It may take effect or be lost, and so may \
+const UNCONFIRMED: &[u8] = b"UNCONFIRMED Too few replicas have confirmed the write. It may take effect or be lost, and so may \
     later commands of this connection, which is closed.\r\n";
 
 /// Held output of one core.
@@ -127,12 +127,12 @@ impl CoreReplication {
                 tracing::info!(client = client.id, peer = %client.socket.peer, "Client {} is closed, as no replica has confirmed its write", client.identity().logged());
             }
             // On a link of `plain-port` the error could reach another client, which has only read.
-            if !context
-                .connections
-                .get(*conn)
-                .is_some_and(|it| it.forwarding.is_link())
-            {
-                outputs.push(Output::Send(*conn, UNCONFIRMED.to_vec()));
+            let client = context.connections.get(*conn);
+            if !client.is_some_and(|client| client.forwarding.is_link()) {
+                let is_memcached = client.is_some_and(|client| client.memcached.is_some());
+                let prefix = if is_memcached { "SERVER_ERROR " } else { "-" };
+                let error = [prefix.as_bytes(), UNCONFIRMED].concat();
+                outputs.push(Output::Send(*conn, error));
             }
             outputs.push(Output::CloseAfterSend(*conn));
         }
