@@ -158,7 +158,10 @@ pub(crate) fn fits(written: &[Directive], state: &[Directive]) -> bool {
     let mut groups = old.keys().filter(is_group).peekable();
     if groups.peek().is_none() {
         // Commands must have added all groups.
-        return saved.keys().filter(is_group).all(|key| replaced.contains(key));
+        return saved
+            .keys()
+            .filter(is_group)
+            .all(|key| replaced.contains(key));
     }
     groups.any(|key| saved.contains_key(key) || replaced.contains(key))
 }

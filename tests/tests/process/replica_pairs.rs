@@ -344,7 +344,8 @@ fn ask_together(server: &Server, commands: &[&str]) {
 #[ignore = "starts processes"]
 fn overlapping_changes_of_role_leave_one_link() {
     let [primary, other, replica] = [(); 3].map(|()| Server::with_options(1, OPTIONS));
-    let [wanted, detour] = [&primary, &other].map(|server| format!("REPLICAOF 127.0.0.1 {}", server.address().port()));
+    let [wanted, detour] =
+        [&primary, &other].map(|server| format!("REPLICAOF 127.0.0.1 {}", server.address().port()));
     let (mut at_primary, mut at_replica) = (connect(primary.address()), connect(replica.address()));
     for first in [detour.as_str(), "REPLICAOF NO ONE", detour.as_str()] {
         ask_together(&replica, &[first, wanted.as_str()]);

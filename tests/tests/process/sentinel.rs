@@ -594,6 +594,8 @@ fn a_replica_with_only_an_index_takes_over_from_an_empty_primary() {
     say(&pair.primary, "DEL a");
     until("the key is gone", || say(&pair.replica, "GET a").is_null());
     pair.restart_primary();
-    until("a failover", || say(&pair.replica, "ROLE").to_string().contains("master"));
+    until("a failover", || {
+        say(&pair.replica, "ROLE").to_string().contains("master")
+    });
     assert!(say(&pair.replica, "FT._LIST").to_string().contains("kept"));
 }
