@@ -145,8 +145,15 @@ pub(super) fn admit(
     // Replicas of an open primary have their data from it.
     let own = replication.history().id();
     // A replica at the very position of the loaded snapshot has the same data.
-    let loaded = replication.history().former().filter(|loaded| loaded.end.0 > 0);
-    let is_own = request.is_some_and(|request| request.history == own || loaded.is_some_and(|loaded| loaded.id == request.history && loaded.end == request.offset));
+    let loaded = replication
+        .history()
+        .former()
+        .filter(|loaded| loaded.end.0 > 0);
+    let is_own = request.is_some_and(|request| {
+        request.history == own
+            || loaded
+                .is_some_and(|loaded| loaded.id == request.history && loaded.end == request.offset)
+    });
     let holding = match is_own {
         true => Holding::Nothing,
         false => replica.holding,
@@ -257,7 +264,7 @@ fn begin_as_primary(core: &mut ServerCore, Count { has_keys, changes }: Count) {
 fn has_definitions(context: &CoreContext) -> bool {
     let catalog = context.engine.shard_ref().catalog();
     let has_indexes = catalog.all().next().is_some();
-    has_indexes || !context.process.scripting.libraries.sources().is_empty()
+    has_indexes || !context.process.scripting.libraries.list().is_empty()
 }
 
 /// Summary of the data of one core, or of all.

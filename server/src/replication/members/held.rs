@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(failed, OrderedSet::from([wrote]));
         let expected = [
             Output::Send(read, vec![1]),
-            Output::Send(wrote, UNCONFIRMED.to_vec()),
+            Output::Send(wrote, [&b"-"[..], UNCONFIRMED].concat()),
             Output::CloseAfterSend(wrote),
         ];
         assert_eq!(outputs, expected);
