@@ -55,7 +55,10 @@ pub fn look(context: &mut ShardContext<'_>, words: &Args<'_>) -> Found {
             }
             Some(ValueRef::Hash(hash)) if !field.is_empty() => match hash.get(field, now) {
                 Some(value) => found.push(Some(value.bytes(&mut IntBuffer::new()))),
-                None => found.push(None),
+                None => {
+                    found.push(None);
+                    context.expire_field(key, field);
+                }
             },
             _ => found.push(None),
         }

@@ -157,6 +157,23 @@ fn the_commands_of_one_turn_delete_few_of_many_expired_fields() {
 }
 
 #[test]
+fn a_replay_of_sort_sees_no_hidden_field() {
+    let pairs = String::from_iter((0..1100).map(|field| format!(" {field} 1")));
+    for write in ["SORT l GET h*->f STORE out", "SORT l BY h*->f STORE out"] {
+        let [mut primary, mut replica] = [shard(), shard()];
+        for shard in [&mut primary, &mut replica] {
+            run(shard, "RPUSH l 1 2");
+            run(shard, &format!("HSETEX h1 PX 10 FIELDS 1100{pairs}"));
+            run(shard, "HSETEX h1 PX 20 FIELDS 1 f 9");
+            run(shard, "HSET h2 f 5");
+        }
+        write_and_replay(&mut primary, &mut replica, write);
+        let stored = run_later(&mut primary, "LRANGE out 0 -1");
+        assert_eq!(run(&mut replica, "LRANGE out 0 -1"), stored, "{write}");
+    }
+}
+
+#[test]
 fn random_fields_among_many_expired_ones_take_one_pass() {
     let mut shard = shard();
     let pairs = String::from_iter((0..5000).map(|field| format!(" gone{field} 1")));
