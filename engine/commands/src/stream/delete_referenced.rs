@@ -101,13 +101,14 @@ fn delete(
         return Ok(());
     };
     let mut ids = words.iter().map(id).collect::<Result<Vec<_>, _>>()?;
+    let spared = (references == References::Spare).then(|| stream.needed_among(&ids, group));
     let mut deleted = Vec::new();
     stream.keep_mark();
     ids.retain(|&id| {
         let is_concerned = group.is_none_or(|name| acknowledge(&mut stream, name, id));
         reply.integer(if !is_concerned {
             ABSENT
-        } else if references.spares(&stream, id) {
+        } else if spared.as_ref().is_some_and(|spared| spared.contains(&id)) {
             SPARED
         } else {
             stream.keep_node_of(id);

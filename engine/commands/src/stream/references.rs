@@ -47,11 +47,6 @@ impl References {
             .find_map(|(word, option)| args.is(at, word).then_some(option))
     }
 
-    /// True if the entry must not be deleted.
-    pub(super) fn spares(self, stream: &Stream, id: StreamId) -> bool {
-        self == References::Spare && stream.is_referenced(id)
-    }
-
     /// The trim with this option, unless it disregards groups.
     pub(super) fn group_trim(
         self,
@@ -80,13 +75,21 @@ impl References {
         key: &[u8],
         ids: &[StreamId],
     ) -> usize {
-        if self != References::Delete {
+        if self != References::Delete || ids.is_empty() {
             return 0;
         }
+        let mut sorted = ids.to_vec();
+        sorted.sort_unstable();
         let mut found = Vec::new();
         for group in stream.groups() {
             let is_pending = |id: &StreamId| group.pending().get(*id).is_some();
-            let pending: Vec<_> = ids.iter().copied().filter(is_pending).collect();
+            // Walks the shorter list, so that many groups don't multiply the work.
+            let pending: Vec<_> = if group.pending().len() < ids.len() {
+                let own = group.pending().iter().map(|(id, _)| id);
+                own.filter(|id| sorted.binary_search(id).is_ok()).collect()
+            } else {
+                ids.iter().copied().filter(is_pending).collect()
+            };
             if !pending.is_empty() {
                 found.push((group.name().to_vec(), pending));
             }

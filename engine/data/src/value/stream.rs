@@ -18,6 +18,7 @@ pub mod group;
 pub mod id;
 pub mod id_map;
 mod lag;
+mod needed;
 pub mod node;
 pub mod past;
 mod pieces;
@@ -291,12 +292,6 @@ impl Stream {
         let result = work(self, &mut groups[index]);
         self.groups = groups;
         Some(result)
-    }
-
-    /// True if a group has yet to read or to acknowledge the entry with this id.
-    pub fn is_referenced(&self, id: StreamId) -> bool {
-        self.groups()
-            .any(|group| group.last_delivered < id || group.pending().get(id).is_some())
     }
 
     /// Adds a group. Returns false if the name is taken.

@@ -2,11 +2,13 @@
 //!
 //! The same plan names the pieces that the trim lacks. Invariant: a plan that lacks no piece is exact.
 
+use std::iter::successors;
 use std::ops::Range;
 
 use super::Stream;
 use super::group::Group;
 use super::id::StreamId;
+use super::needed::Needed;
 use super::node::Node;
 use super::trim::Keep;
 use crate::value::piece::{Sheddable, Wants};
@@ -67,23 +69,24 @@ impl Stream {
         let may_lack = wants.is_some();
         let mut need = |node: &Node| wants.iter_mut().for_each(|wants| wants.need(node));
         let spares = trim.referenced == Referenced::Spared;
-        // All later entries are spared, as a group has yet to read them.
-        let until = self
-            .groups()
-            .filter(|_| spares)
-            .map(|group| group.last_delivered)
-            .min()
-            .unwrap_or(StreamId::MAX);
         let may_remove = |count: u64, last: StreamId| match trim.keep {
             Keep::Last(kept) => self.len + trim.added - count >= kept,
             Keep::From(start) => last < start,
+        };
+        // A stream within its threshold needs no look at the groups.
+        let exceeds = self.len > 0 && may_remove(1, self.first_id);
+        let mut needed = Needed::by(self.groups().take_while(|_| exceeds));
+        // All later entries stay.
+        let until = match trim.referenced {
+            Referenced::Spared => needed.read_by_all,
+            Referenced::Removed => StreamId::MAX,
         };
         let mut surplus = Surplus::default();
         let mut last_unread = None;
         let mut nodes = self.nodes.iter().peekable();
         while let Some((first, node)) = nodes.next() {
             let with_node = surplus.count + node.living() as u64;
-            if first > until || trim.limit.is_some_and(|limit| with_node > limit) {
+            if !exceeds || first > until || trim.limit.is_some_and(|limit| with_node > limit) {
                 need(node);
                 break;
             }
@@ -94,7 +97,7 @@ impl Stream {
             if node.cold().is_some()
                 && let Some(next) = next
             {
-                if self.plan_unread(first..next, node, trim, &mut surplus) {
+                if self.plan_unread(first..next, node, trim, &mut needed, &mut surplus) {
                     continue;
                 }
                 if surplus.has_spared && self.is_all_pending(first..next, node) {
@@ -111,7 +114,7 @@ impl Stream {
                     next.is_some()
                 }
                 None => {
-                    self.plan_entries(first, node, trim, &may_remove, &mut surplus)
+                    Self::plan_entries(first, node, trim, &may_remove, &mut needed, &mut surplus)
                         && may_remove(with_node, node.last_id(first))
                 }
             };
@@ -150,18 +153,20 @@ impl Stream {
         bounds: Range<StreamId>,
         node: &Node,
         trim: GroupTrim,
+        needed: &mut Needed<'_>,
         surplus: &mut Surplus,
     ) -> bool {
-        let mut pending = self
-            .groups()
-            .flat_map(|group| pending_within(group, bounds.clone()))
-            .peekable();
+        let mut pending_from =
+            |start: StreamId| needed.pending_from(start).filter(|id| *id < bounds.end);
+        let pending = pending_from(bounds.start);
         let takes_pending =
             trim.referenced == Referenced::Removed && self.is_complete_from(bounds.start);
-        if pending.peek().is_some() && !takes_pending || surplus.has_spared && trim.needs_ids {
+        if pending.is_some() && !takes_pending || surplus.has_spared && trim.needs_ids {
             return false;
         }
-        surplus.pending.extend(pending);
+        surplus
+            .pending
+            .extend(successors(pending, |id| pending_from(StreamId::next(*id)?)));
         surplus.count += node.living() as u64;
         match surplus.has_spared {
             true => surplus.nodes.push(bounds.start),
@@ -172,11 +177,11 @@ impl Stream {
 
     /// Adds the entries of a node in memory. Returns false if the trim ends among them.
     fn plan_entries(
-        &self,
         first: StreamId,
         node: &Node,
         trim: GroupTrim,
         may_remove: &dyn Fn(u64, StreamId) -> bool,
+        needed: &mut Needed<'_>,
         surplus: &mut Surplus,
     ) -> bool {
         for id in node
@@ -188,15 +193,11 @@ impl Stream {
                 return false;
             }
             match trim.referenced {
-                Referenced::Spared if self.is_referenced(id) => {
+                Referenced::Spared if needed.contains(id) => {
                     surplus.has_spared = true;
                     continue;
                 }
-                Referenced::Removed
-                    if self.groups().any(|group| group.pending().get(id).is_some()) =>
-                {
-                    surplus.pending.push(id)
-                }
+                Referenced::Removed if needed.is_pending(id) => surplus.pending.push(id),
                 Referenced::Spared | Referenced::Removed => {}
             }
             surplus.count += 1;
