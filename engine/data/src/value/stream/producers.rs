@@ -16,6 +16,11 @@ use crate::time::UnixMillis;
 /// Maximum number of expired records that one addition removes.
 const SWEPT: usize = 16;
 
+/// Memory of a producer without its records: its places in two half-full trees, the first leaf of its index, which has room
+/// for 11 records, and its shortest queue, which has room for 4.
+const PRODUCER_BYTES: usize =
+    2 * size_of::<(Name, Producer, Record)>() + (11 + 4) * size_of::<Record>();
+
 type Name = Arc<[u8]>;
 /// A token, and the entry that was added for it.
 type Record = (Name, StreamId);
@@ -202,7 +207,7 @@ impl Producers {
 
     /// Estimate of the memory in bytes.
     pub fn allocated(&self) -> usize {
-        size_of::<Self>() + self.by_name.len() * size_of::<(Name, Producer, Record)>() + self.bytes
+        size_of::<Self>() + self.by_name.len() * PRODUCER_BYTES + self.bytes
     }
 }
 
@@ -266,6 +271,15 @@ impl Stream {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_producer_with_one_token_counts_its_spare_room() {
+        let mut producers = Producers::default();
+        for name in 0..100_u8 {
+            producers.push(&[name], b"t", StreamId::new(1, 0), &mut drop);
+        }
+        assert!(producers.allocated() > 100 * 700);
+    }
 
     #[test]
     fn additions_free_the_expired_tokens_of_other_producers() {
