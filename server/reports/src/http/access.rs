@@ -119,9 +119,18 @@ impl Access<'_> {
 }
 
 /// False if clients need a certificate, or access to the unix socket. HTTP checks neither, so it must insist on a password.
-pub(super) fn has_open_port(settings: &Settings) -> bool {
+fn has_open_port(settings: &Settings) -> bool {
     settings.network.port != 0
         || settings.tls.port != 0 && settings.tls.auth_clients != AuthClients::Yes
+}
+
+/// As [`has_open_port`], but the ports for memcached and plain clients count, too.
+pub(super) fn has_any_open_port(settings: &Settings) -> bool {
+    let tls = &settings.tls;
+    has_open_port(settings)
+        || settings.network.memcached_port != 0
+        || settings.plain.port != 0
+        || (tls.memcached_port != 0 || tls.plain_port != 0) && tls.auth_clients != AuthClients::Yes
 }
 
 /// The first command that the user may not run. Commands that the server lacks, as a Sentinel lacks SLOWLOG, are skipped.

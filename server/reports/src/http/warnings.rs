@@ -1,6 +1,6 @@
 //! Conditions that an operator should mend, each with its remedy. The status page and `darter_warning` follow from this table.
 
-use super::access::has_open_port;
+use super::access::has_any_open_port;
 use super::routes::Facts;
 use super::stalls::Stall;
 use crate::info::budgets::container_minimum;
@@ -304,7 +304,7 @@ pub(super) const WARNINGS: &[Warning] = &[
                       report, sources, ..
                   }| {
             let users = sources.acl.users(&report.settings);
-            has_open_port(&report.settings)
+            has_any_open_port(&report.settings)
                 && !report.settings.network.protected_mode
                 && users.look(|it| it.default_user().is_open())
         },
