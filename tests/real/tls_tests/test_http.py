@@ -58,6 +58,10 @@ class Http(TlsTest):
         self.assertEqual(self.get("/status.json")[0], 200)
         self.assertTrue(self.warns("no_password"))
 
+    def test_an_open_memcached_port_is_noticed(self) -> None:
+        self.start("http-port", self.spare, "http-tls", "yes", "protected-mode", "no", "memcached-port", self.spare + 1)
+        self.assertTrue(self.warns("no_password"))
+
     def test_certificates_are_renewed_and_watched(self) -> None:
         server = self.start("http-port", self.spare, "http-tls", "yes", *identity("expired"), "tls-auto-reload-interval", 1)
         self.assertTrue(self.warns("certificate_expires"))
