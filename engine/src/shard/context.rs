@@ -299,9 +299,11 @@ impl<'a> ShardContext<'a> {
 
     /// Deletes a field that a read has just missed, if it was only hidden. A replay of the command would see it.
     pub(crate) fn expire_field(&mut self, key: &[u8], field: &[u8]) {
-        let key = self.key(key);
-        self.shard
-            .expire_named_fields(self.db, key, self.due_by, &mut std::iter::once(field));
+        if !self.keeps_expired() {
+            let key = self.key(key);
+            self.shard
+                .expire_named_fields(self.db, key, self.due_by, &mut std::iter::once(field));
+        }
     }
 
     /// Ends a read of a hash with expired fields. Where these are kept, it may stay compressed.
