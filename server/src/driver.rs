@@ -286,6 +286,7 @@ impl Driver {
             Output::SendSpliced(conn, replies) => ops.send_spliced(conn, *replies),
             Output::CloseAfterSend(conn) => ops.close_after_send(conn),
             Output::Close(conn) => ops.close(conn),
+            Output::Abort(conn) => ops.abort(conn),
             Output::ShutDown(conn) => ops.shut_down(conn),
             Output::PauseReceive(conn) => ops.pause_receive(conn),
             Output::ResumeReceive(conn) => ops.resume_receive(conn),

@@ -20,6 +20,8 @@ pub enum Action {
     },
     /// End a link, unless it has ended.
     Close(LinkId),
+    /// As `Close`, but requests that are still on their way must not arrive: they would follow later ones.
+    Abort(LinkId),
     /// Put a reply at this place of the client's pipeline. Its [`Load`](super::Load) has changed.
     Reply(ClientId, u32, Frame),
     /// Pass a message, which is in RESP2, to these subscribers.

@@ -245,8 +245,8 @@ pub(super) struct Links {
     unsent: Vec<LinkId>,
     /// Links to open at the end of this tick.
     wanted: Vec<PoolKey>,
-    /// Links to close at the end of this tick.
-    ended: Vec<LinkId>,
+    /// The actions that close links at the end of this tick.
+    ended: Vec<Action>,
     /// The clients for which a closed link has tracked keys.
     pub(super) untracked: Vec<Arc<Tracking>>,
     /// Number of links that were opened so far.
@@ -312,7 +312,7 @@ impl Links {
     }
 
     pub(super) fn flush_ended(&mut self, out: &mut Vec<Action>) {
-        out.extend(self.ended.drain(..).map(Action::Close));
+        out.append(&mut self.ended);
     }
 
     pub(super) fn give_buffer(&mut self, id: LinkId, buffer: Vec<u8>) {
@@ -409,7 +409,10 @@ impl Links {
             pool.shared.retain(|(_, shared)| *shared != id);
             pool.idle.retain(|idle| *idle != id);
         }
-        self.ended.push(id);
+        self.ended.push(match link.usage {
+            Usage::Shared(_) | Usage::Leased => Action::Abort(id),
+            Usage::Opening(_) | Usage::Idle | Usage::Feed | Usage::Probe => Action::Close(id),
+        });
         if link.gets_pushes() {
             self.untracked.extend(link.identity.tracking.clone());
         }

@@ -13,7 +13,8 @@
 //!    Only a flush of a cluster is repeated, if keys have moved meanwhile.
 //! 2. No command overtakes an earlier one of its client, if one of them writes: they are under way
 //!    together only on one link, and after a refusal the owner skips the rest of that link.
-//!    Without `plain-ordered` this holds for each server. A write that got UNCERTAIN may run late.
+//!    Without `plain-ordered` this holds for each server. A write that got UNCERTAIN may run late,
+//!    but only if it had reached its owner.
 //! 3. Each job ends with one reply, or with its client. Until then exactly one link expects its
 //!    reply, or it waits for its client's next attempt or other jobs.
 //! 4. Commands are written only to a link whose greeting is answered. So a connection that fails

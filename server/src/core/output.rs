@@ -14,6 +14,8 @@ pub enum Output {
     CloseAfterSend(ConnId),
     /// Close the connection now.
     Close(ConnId),
+    /// Close the connection now, and drop the output that the kernel has not delivered.
+    Abort(ConnId),
     /// End the connection for its client. The commands that have arrived still run.
     ShutDown(ConnId),
     /// Stop reading from the connection.
@@ -29,6 +31,7 @@ impl Output {
         | Output::SendSpliced(conn, _)
         | Output::CloseAfterSend(conn)
         | Output::Close(conn)
+        | Output::Abort(conn)
         | Output::ShutDown(conn)
         | Output::PauseReceive(conn)
         | Output::ResumeReceive(conn)) = self;

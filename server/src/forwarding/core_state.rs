@@ -112,6 +112,21 @@ impl CoreForwarding {
         }
     }
 
+    fn end(
+        &mut self,
+        peers: &mut Links,
+        context: &mut CoreContext,
+        link: LinkId,
+        close: fn(ConnId) -> Output,
+    ) {
+        if let Some((peer, _)) = self.links.remove(&link) {
+            if let Some(conn) = peers.table.remove(peer) {
+                context.act(close(conn));
+            }
+            context.process.links.outgoing.fetch_sub(1, Relaxed);
+        }
+    }
+
     fn send(
         &mut self,
         context: &mut CoreContext,
@@ -231,12 +246,8 @@ fn perform(core: &mut ServerCore, received: &[u8]) {
                 wants_buffer,
             } => state.send(context, link, bytes, wants_buffer),
             Action::Open(link, node) => state.open(&mut core.peers, context, link, &node),
-            Action::Close(link) => {
-                if let Some((peer, _)) = state.links.remove(&link) {
-                    core.peers.hang_up(context, peer);
-                    context.process.links.outgoing.fetch_sub(1, Relaxed);
-                }
-            }
+            Action::Close(link) => state.end(&mut core.peers, context, link, Output::Close),
+            Action::Abort(link) => state.end(&mut core.peers, context, link, Output::Abort),
             Action::Message(clients, frame) => {
                 push_message(context, &clients, frame.bytes(received))
             }

@@ -279,6 +279,14 @@ impl NetOps {
         self.depart(conn, CloseReason::Asked);
     }
 
+    /// As [`NetOps::close`], and also drops the data that the kernel has not delivered yet.
+    pub fn abort(&mut self, conn: ConnId) {
+        if let Some(connection) = self.conns.get(conn) {
+            socket::drop_output_at_close(&connection.fd);
+        }
+        self.close(conn);
+    }
+
     /// Ends an incoming connection as a reset by its peer would: output is dropped, and `Ended` follows the input so far.
     pub fn shut_down(&mut self, conn: ConnId) {
         if let Some(connection) = self.conns.get(conn) {

@@ -167,6 +167,18 @@ pub(super) fn shut_down(fd: &OwnedFd) {
     let _ = rustix::net::shutdown(fd, rustix::net::Shutdown::Both);
 }
 
+/// Lets the close of a socket reset it if the peer lacks some of its output, which the kernel would go on sending for minutes.
+/// Otherwise an ordinary close is better, as a lost reset is not repeated.
+pub(super) fn drop_output_at_close(fd: &OwnedFd) {
+    let mut queued: libc::c_int = 0;
+    // SAFETY: the kernel writes one integer, which outlives the call.
+    let status = unsafe { libc::ioctl(fd.as_raw_fd(), libc::TIOCOUTQ, &raw mut queued) };
+    if status != 0 || queued > 0 {
+        // Every socket has this option.
+        let _ = sockopt::set_socket_linger(fd, Some(Duration::ZERO));
+    }
+}
+
 /// Sets TCP_NODELAY and the keepalive; has no effect on sockets other than TCP.
 pub(super) fn tune(fd: &OwnedFd, keepalive: Option<Duration>) {
     if sockopt::set_tcp_nodelay(fd, true).is_ok() {

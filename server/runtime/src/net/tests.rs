@@ -488,6 +488,22 @@ fn the_address_of_a_peer_is_known_after_its_reset() {
 }
 
 #[test]
+fn an_aborted_socket_is_reset_only_with_undelivered_output() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    for has_output in [false, true] {
+        let mut own = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (mut peer, _) = listener.accept().unwrap();
+        own.set_nonblocking(true).unwrap();
+        if has_output {
+            std::io::copy(&mut std::io::repeat(1), &mut own).unwrap_err();
+        }
+        super::socket::drop_output_at_close(&own.into());
+        let end = std::io::copy(&mut peer, &mut std::io::sink());
+        assert_eq!(end.is_err(), has_output);
+    }
+}
+
+#[test]
 fn finishing_waits_for_a_slow_reader() {
     let mut net = net();
     let (conn, mut peer) = adopted(&mut net);

@@ -105,6 +105,7 @@ impl CoreReplication {
                     self.take_mark(context, conn)
                 }
                 Output::Close(_)
+                | Output::Abort(_)
                 | Output::ShutDown(_)
                 | Output::PauseReceive(_)
                 | Output::ResumeReceive(_) => None,

@@ -162,7 +162,7 @@ impl World {
             match action {
                 Action::Open(link, node) => self.open_link(server, link, &node),
                 Action::Send { link, bytes, .. } => self.send(server, link, &bytes),
-                Action::Close(link) => self.close_link(server, link),
+                Action::Close(link) | Action::Abort(link) => self.close_link(server, link),
                 Action::Reply(..) if self.strikes(Fault::ReplyDropped) => {}
                 Action::Reply(client, place, frame) => {
                     self.figures.count(Figure::Reply);
