@@ -106,8 +106,12 @@ fn execute_any(
         caller.protocol
     };
     let bound = match command.run {
-        // Parts must be complete, as they are joined later.
-        Run::PerKey { .. } | Run::EveryShard { .. } => ReplyBound::default(),
+        // Parts from which the reply is computed must be complete.
+        Run::PerKey { join, .. } | Run::EveryShard { join, .. }
+            if !matches!(join, Join::ByKey | Join::Concat) =>
+        {
+            ReplyBound::default()
+        }
         _ => caller.bound,
     };
     let mut reply = ReplyWriter::bounded(out, protocol, bound);

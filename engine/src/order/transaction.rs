@@ -282,7 +282,14 @@ pub(super) fn join_parts(
         out.extend_from_slice(error);
         return;
     }
-    let mut reply = ReplyWriter::new(out, caller.protocol);
+    // Such a part may be incomplete. It is long enough to close the client, as the whole reply would.
+    if matches!(join, Join::ByKey | Join::Concat)
+        && let Some(cut) = parts.iter().find(|part| part.len() > caller.bound.bytes())
+    {
+        out.extend_from_slice(cut);
+        return;
+    }
+    let mut reply = ReplyWriter::bounded(out, caller.protocol, caller.bound);
     match join {
         Join::Sum => reply.integer(parts.iter().filter_map(|part| integer(part)).sum()),
         Join::First => {
@@ -310,6 +317,9 @@ fn join_by_key(plan: &Plan, parts: &[Vec<u8>], reply: &mut ReplyWriter<'_>) {
     let answers = &mut answers[..];
     reply.array(owners.iter().len());
     for owner in owners.iter() {
+        if reply.is_full() {
+            break;
+        }
         answers[owner.index()].copy_next(reply.buffer());
     }
 }

@@ -228,6 +228,19 @@ class Pair(PlainTest):
             self.assertRaises(ConnectionResetError, writer, "INCR n")
             self.assertRegex(self.client("GET n"), "^-UNAVAILABLE")
 
+    def test_a_joined_reply_stops_at_the_output_limit(self) -> None:
+        def peak_kib() -> int:
+            with open(f"/proc/{self.primary.process.pid}/status") as status:
+                return int(re.search(r"VmHWM:\s*(\d+)", status.read())[1])
+
+        self.primary.set("client-output-buffer-limit", "normal 1mb 0 0")
+        self.primary.ask("SET", "k", "x" * 500_000)
+        before = peak_kib()
+        for closed, others in enumerate(("", " a b c d e f"), 1):
+            self.connect(self.primary).send("MGET" + " k" * 400 + others)
+            await_figure(self.primary, "client_output_buffer_limit_disconnections", closed)
+        self.assertLess(peak_kib() - before, 100_000)
+
     def test_commands_wait_for_a_primary_unless_their_client_gives_up(self) -> None:
         self.kill_primary()
         self.assertEqual(self.client.all("PING", "BLPOP jobs 0.05"), ["PONG", None])

@@ -48,7 +48,7 @@ fn keys(
     }
     let (now, protocol) = (context.now(), reply.protocol());
     let (mut count, mut encoded) = (0, Vec::new());
-    let mut list = ReplyWriter::new(&mut encoded, protocol);
+    let mut list = ReplyWriter::bounded(&mut encoded, protocol, context.caller().bound);
     context.database().for_each(&mut |entry: Entry<'_>| {
         let expired = entry.expiry().is_some_and(|at| at <= now);
         if !expired
