@@ -6,6 +6,7 @@
 //! Every node knows every subscription, so none has to follow a slot.
 
 use engine::ordered::{OrderedMap, OrderedSet};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use engine::resp::elements::{array_elements, bulk};
@@ -134,14 +135,25 @@ struct Audience {
     unreported: OrderedSet<Topic>,
     feeds: OrderedMap<Node, Feed>,
     gaps: OrderedMap<Node, Gap>,
+    /// The subscriptions that still wait for feeds, oldest first.
+    newcomers: VecDeque<Newcomer>,
     changed_at: SteadyMillis,
 }
 
-/// A feed that has broken. Only the next feed shows whether that was a failover or restart, which
+/// A subscription that some server may not know yet.
+struct Newcomer {
+    client: ClientId,
+    topic: Topic,
+    since: SteadyMillis,
+}
+
+/// A feed that is broken or late. Only the next feed shows whether that was a failover or restart, which
 /// subscribers outlast. If not, they are closed, as a single server closes a subscriber that loses
 /// messages.
+#[derive(Default)]
 struct Gap {
-    process: u64,
+    /// None if no feed has broken, so that the server counts as the same.
+    process: Option<u64>,
     /// The subscribers that have depended on the feed.
     clients: OrderedSet<ClientId>,
 }
@@ -175,7 +187,7 @@ impl Feeds {
         self.has_changed = true;
     }
 
-    pub(super) fn subscribe(&mut self, sender: Sender<'_>, topic: Topic) {
+    pub(super) fn subscribe(&mut self, sender: Sender<'_>, topic: Topic, now: SteadyMillis) {
         let (user, password) = (
             sender.identity.user.clone(),
             sender.identity.password.clone(),
@@ -186,6 +198,11 @@ impl Feeds {
             ..Identity::default()
         });
         let audience = self.by_login.entry(login).or_default();
+        audience.newcomers.push_back(Newcomer {
+            client: sender.client,
+            topic: topic.clone(),
+            since: now,
+        });
         audience.unreported.insert(topic.clone());
         audience
             .subscribers
@@ -207,6 +224,15 @@ impl Feeds {
             }
         }
         self.touch();
+    }
+
+    /// Removes a closed client from the gaps, which may last for any time.
+    pub(super) fn forget(&mut self, client: ClientId) {
+        for audience in self.by_login.values_mut() {
+            for gap in audience.gaps.values_mut() {
+                gap.clients.remove(&client);
+            }
+        }
     }
 
     pub(super) fn confirm(&mut self, client: ClientId, place: u32, now: SteadyMillis) {
@@ -243,12 +269,11 @@ impl Forwarder {
         by_login.retain(|login, audience| self.update_audience(login, audience, out));
         let is_recent = |time: &SteadyMillis| self.now.0 - time.0 < PATIENCE;
         let feeds = by_login.values().flat_map(|it| it.feeds.values());
-        let unconfirmed = feeds.filter_map(|feed| match feed {
-            Feed::Opening(since) => Some(*since),
-            Feed::Open(link) => self.links.all.get(link)?.pings.front().copied(),
-            Feed::Failed(_) => None,
-        });
+        let unconfirmed = feeds.filter_map(|feed| self.unconfirmed_since(*feed));
         let oldest = unconfirmed.filter(is_recent).min();
+        for audience in by_login.values_mut() {
+            self.settle_newcomers(audience, oldest);
+        }
         self.feeds.by_login = by_login;
         self.feeds.confirming.retain(|(client, place), it| {
             let is_open = oldest.is_some_and(|oldest| oldest <= it.changed_at)
@@ -262,6 +287,43 @@ impl Forwarder {
             }
             waits
         });
+    }
+
+    /// The time of the oldest change for which a feed awaits an answer.
+    fn unconfirmed_since(&self, feed: Feed) -> Option<SteadyMillis> {
+        match feed {
+            Feed::Opening(since) => Some(since),
+            Feed::Open(link) => self.links.all.get(&link)?.pings.front().copied(),
+            Feed::Failed(_) => None,
+        }
+    }
+
+    /// Records gaps for subscriptions that stop waiting although an owner does not know them.
+    /// Those from the time `awaited` on still wait.
+    fn settle_newcomers(&self, audience: &mut Audience, awaited: Option<SteadyMillis>) {
+        let settled = audience
+            .newcomers
+            .partition_point(|newcomer| awaited.is_none_or(|time| newcomer.since < time));
+        for Newcomer {
+            client,
+            topic,
+            since,
+        } in audience.newcomers.drain(..settled)
+        {
+            for (node, feed) in &audience.feeds {
+                let is_unknown = !matches!(feed, Feed::Open(_))
+                    || self
+                        .unconfirmed_since(*feed)
+                        .is_some_and(|time| time <= since);
+                if is_unknown && topic.may_depend_on(node, &self.topology) {
+                    let gap = audience.gaps.entry(node.clone()).or_default();
+                    gap.clients.insert(client);
+                }
+            }
+        }
+        if audience.newcomers.is_empty() {
+            audience.newcomers.shrink_to_fit();
+        }
     }
 
     /// Returns false if the audience has been empty for long.
@@ -382,7 +444,7 @@ impl Forwarder {
             && let Some(audience) = self.feeds.by_login.get_mut(&link.identity)
         {
             let gap = Gap {
-                process: link.origin.process,
+                process: Some(link.origin.process),
                 clients: audience.dependents(&link.origin.node, &self.topology),
             };
             audience.gaps.insert(link.origin.node.clone(), gap);
@@ -394,7 +456,9 @@ impl Forwarder {
         if let Some(link) = self.links.all.get(&id)
             && let Some(audience) = self.feeds.by_login.get_mut(&link.identity)
             && let Some(gap) = audience.gaps.remove(&link.origin.node)
-            && gap.process == link.origin.process
+            && gap
+                .process
+                .is_none_or(|process| process == link.origin.process)
         {
             let node = &link.origin.node;
             for client in audience.dependents(node, &self.topology) {

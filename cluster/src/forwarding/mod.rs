@@ -106,7 +106,10 @@ impl Forwarder {
                 self.update_topology();
             }
             Event::Joined(client, writes) => self.clients.add(client, writes),
-            Event::Left(client) => self.forget_client(client, out),
+            Event::Left(client) => {
+                self.feeds.forget(client);
+                self.forget_client(client, out);
+            }
             Event::GaveUp(client) => self.give_up(client),
             Event::Forward(sender, command) => self.submit(sender, Job::new(command, now)),
             Event::Displaced(sender, command) => {
@@ -129,7 +132,7 @@ impl Forwarder {
             Event::Cancelled(client, why) => self.cancel_wait(client, Some(why)),
             Event::Watch(client, goal) => self.watch(client, goal),
             Event::Unwatch(client) => self.unwatch(client),
-            Event::Subscribed(sender, topic) => self.feeds.subscribe(sender, topic),
+            Event::Subscribed(sender, topic) => self.feeds.subscribe(sender, topic, now),
             Event::Unsubscribed(client, topic) => self.feeds.unsubscribe(client, &topic),
             Event::Track(sender) => self.track(sender),
             Event::Confirm(client, place) => self.feeds.confirm(client, place, now),

@@ -124,6 +124,14 @@ class OneServer:
             self.assertRaises(ConnectionResetError, client.read)
         self.assertEqual(unaffected("PING"), ["pong", ""])
 
+    def test_a_subscriber_that_was_confirmed_without_its_owner_is_closed(self) -> None:
+        operator, unaffected, dependent = map(self.connect, (self.owner, self.front, self.front))
+        self.assertEqual(operator("CONFIG SET maxclients 1"), "OK")
+        self.assertEqual([unaffected("SUBSCRIBE c")[2], dependent("SUBSCRIBE __keyevent@0__:del")[2]], [1, 1])
+        operator("CONFIG SET maxclients 100")
+        self.assertRegex(dependent.read(), "^-ERR Messages from .* lost")
+        self.assertEqual(unaffected("PING"), ["pong", ""])
+
     def test_the_messages_of_a_client_keep_their_order(self) -> None:
         self.check_order_of_messages("WATCH @;MULTI;PUBLISH c #;EXEC", "EVAL \"redis.call('publish', 'c', ARGV[1])\" 1 @ #")
 
