@@ -55,6 +55,8 @@ pub enum Event<'a> {
     Track(Sender<'a>),
     /// The client's replies after this place wait until the other servers know its subscriptions and prefixes.
     Confirm(ClientId, u32),
+    /// A full sync skips a part of the replication stream, although the primary has stayed.
+    StreamSkipped,
     /// File descriptors are running out, so unused links are to be closed.
     Crowded,
     /// A read has got [`LocalRead::TooEarly`](super::LocalRead::TooEarly).

@@ -177,6 +177,14 @@ enum Feed {
     Failed(SteadyMillis),
 }
 
+/// Closes a subscriber that may have missed messages of `node`.
+fn dismissal(client: ClientId, node: &Node) -> Action {
+    Action::Dismiss(
+        client,
+        format!("ERR Messages from {node} may have been lost"),
+    )
+}
+
 impl Feeds {
     pub(super) fn is_empty(&self) -> bool {
         self.by_login.is_empty() && self.confirming.is_empty()
@@ -463,11 +471,25 @@ impl Forwarder {
             let node = &link.origin.node;
             for client in audience.dependents(node, &self.topology) {
                 if gap.clients.contains(&client) {
-                    let error = format!("ERR Messages from {node} may have been lost");
-                    out.push(Action::Dismiss(client, error));
+                    out.push(dismissal(client, node));
                 }
             }
         }
+    }
+
+    /// Closes the subscribers whose messages come by replication. A cluster has none.
+    pub(super) fn dismiss_stream_subscribers(&self, out: &mut Vec<Action>) {
+        let (None, Some(primary)) = (self.owners.view(), &self.topology.primary) else {
+            return;
+        };
+        let audiences = self.feeds.by_login.values();
+        let clients: OrderedSet<ClientId> = audiences
+            .flat_map(|audience| audience.subscribers.iter())
+            .filter(|(topic, _)| !topic.depends_on(primary, &self.topology))
+            .flat_map(|(_, clients)| clients)
+            .copied()
+            .collect();
+        out.extend(clients.into_iter().map(|client| dismissal(client, primary)));
     }
 
     /// Handles what a server sends on a feed.

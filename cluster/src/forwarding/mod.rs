@@ -136,6 +136,7 @@ impl Forwarder {
             Event::Unsubscribed(client, topic) => self.feeds.unsubscribe(client, &topic),
             Event::Track(sender) => self.track(sender),
             Event::Confirm(client, place) => self.feeds.confirm(client, place, now),
+            Event::StreamSkipped => self.dismiss_stream_subscribers(out),
             Event::Crowded => self.links.close_idle(),
             Event::ReadTooEarly(sender, facts) => self.refresh(sender, facts, out),
             Event::Covered(coverage) => self.take_coverage(coverage),

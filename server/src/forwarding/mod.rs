@@ -81,6 +81,14 @@ pub(crate) fn accept(
     }
 }
 
+/// Closes the subscribers whose messages were in a part of the replication stream that a full sync skips.
+pub(crate) fn note_skipped_stream(core: &mut ServerCore) {
+    if core.forwarding.is_some() {
+        subscribers::pass_changes(core);
+        step(core, |_| Event::StreamSkipped);
+    }
+}
+
 /// Changes the text of INFO to that of a single server which is ready. Libraries choose their mode by these lines.
 pub(crate) fn as_single_server(info: String) -> String {
     let changes = [

@@ -241,6 +241,16 @@ class Pair(PlainTest):
             await_figure(self.primary, "client_output_buffer_limit_disconnections", closed)
         self.assertLess(peak_kib() - before, 100_000)
 
+    def test_a_full_sync_with_the_same_primary_closes_subscribers(self) -> None:
+        self.primary.set("repl-backlog-size", "16kb")
+        self.client("SUBSCRIBE c")
+        with frozen(self.replica):
+            self.primary.ask("CLIENT", "KILL", "TYPE", "replica")
+            self.primary.ask("PUBLISH", "c", "skipped")
+            offset = self.primary.figure("master_repl_offset")
+            until("an overflow", lambda: self.primary.ask("SET", "k", "x" * 1_000_000) and self.primary.figure("repl_backlog_first_byte_offset") > offset + 1)
+        self.assertRegex(self.client.read(), "^-ERR Messages from .* lost")
+
     def test_commands_wait_for_a_primary_unless_their_client_gives_up(self) -> None:
         self.kill_primary()
         self.assertEqual(self.client.all("PING", "BLPOP jobs 0.05"), ["PONG", None])

@@ -410,14 +410,14 @@ pub(super) fn carry_out(core: &mut ServerCore, followed: &mut Followed, actions:
                     "The MASTER is not followed: a server outside of the group has its address";
                 return part_from_primary(core, followed, why);
             }
-            Action::Replace(Known { offset, .. }) => {
+            Action::Replace(Known { id, offset }) => {
                 match accept_copy(
                     &core.context.process.replication,
                     followed.welcome.as_ref(),
                     offset,
                     followed.spare,
                 ) {
-                    Ok(()) => followed.is_unrelated = true,
+                    Ok(()) => expect_copy(&mut core.context, followed, id),
                     Err(refusal) => return refuse_primary(core, followed, refusal),
                 }
             }
@@ -450,6 +450,16 @@ pub(super) fn carry_out(core: &mut ServerCore, followed: &mut Followed, actions:
             Action::Note(line) => tracing::info!(peer = %shown(&followed.primary), "{line}"),
             Action::Warn(line) => tracing::warn!(peer = %shown(&followed.primary), "{line}"),
         }
+    }
+}
+
+/// Records that a snapshot of the history `id` will replace the data.
+fn expect_copy(context: &mut CoreContext, followed: &mut Followed, id: replication::ReplicationId) {
+    followed.is_unrelated = true;
+    // Subscribers outlast a failover or restart, which begins another history.
+    let own = context.process.replication.history().id();
+    if id == own {
+        context.tell_all(crate::forwarding::note_skipped_stream);
     }
 }
 
