@@ -56,7 +56,7 @@ fn a_zero_ends_a_status_line_and_unpacks_no_value() {
     let status = eval(client, r"return {ok = 'a\0b'}", &[], &[]);
     assert_eq!(status.to_string(), "+a");
     let unpack = r"return {cmsgpack.unpack_limit('\1\2\3', 0, 1)}";
-    assert_eq!(eval(client, unpack, &[], &[]).numbers(), [1]);
+    assert_eq!(eval(client, unpack, &[], &[]).numbers(), [Some(1)]);
 }
 
 /// A script sees one time, however long it runs.
