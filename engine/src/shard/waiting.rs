@@ -208,6 +208,8 @@ struct Queue {
     is_touched: bool,
     /// Number of waiters that have to be served even if the key is missing, because they report an error.
     woken_by_deletion: usize,
+    /// Number of [timed](Waiter::is_timed) waiters.
+    timed: usize,
     /// Number of waiters of each [group](Waiter::group).
     groups: Map<Box<[u8]>, usize>,
 }
@@ -323,6 +325,15 @@ impl WaitTable {
         }
     }
 
+    /// True if [`Self::touch_timed`] touches this key, so that its value is read in each period.
+    pub(crate) fn polls(&self, db: DbIndex, key: &[u8]) -> bool {
+        !self.is_empty()
+            && self
+                .room_of(key)
+                .and_then(|room| room.queues.get(&KeyRef(db, key)))
+                .is_some_and(|queue| queue.timed > 0)
+    }
+
     /// Records a change of all keys of a database.
     pub fn touch_all(&mut self, db: DbIndex, position: EntryPosition) {
         let rooms = self.rooms.values_mut().iter_mut();
@@ -365,6 +376,7 @@ impl WaitTable {
             let twice = queue.waiters.insert(arrival, waiter.id);
             debug_assert!(twice.is_none(), "keys are listed without duplicates");
             queue.woken_by_deletion += usize::from(waiter.kind.wakes_on_deletion());
+            queue.timed += usize::from(waiter.is_timed);
             if let Some(group) = &waiter.group {
                 *queue.groups.entry(group.clone()).or_default() += 1;
             }
@@ -412,6 +424,7 @@ impl WaitTable {
             let was_there = queue.waiters.remove(&seat.arrival).is_some();
             debug_assert!(was_there, "a blocked client is in the queues of its keys");
             queue.woken_by_deletion -= usize::from(waiter.kind.wakes_on_deletion());
+            queue.timed -= usize::from(waiter.is_timed);
             if let Some(group) = &waiter.group
                 && let Some((group, count @ 2..)) = queue.groups.remove_entry(group)
             {
@@ -584,6 +597,19 @@ mod tests {
         remove(&mut table, 3);
         remove(&mut table, 5);
         assert!(table.is_empty() && !table.has_distant());
+    }
+
+    #[test]
+    fn a_key_is_polled_while_it_has_a_timed_waiter() {
+        let mut table = WaitTable::default();
+        for id in [1, 2] {
+            let mut reader = waiter(id, BlockingKind::GroupRead, &["a"]);
+            reader.is_timed = id == 2;
+            table.add(reader, &OwnedSlots::whole());
+        }
+        assert!(table.polls(DbIndex(0), b"a"));
+        remove(&mut table, 2);
+        assert!(!table.polls(DbIndex(0), b"a"));
     }
 
     #[test]

@@ -208,6 +208,7 @@ impl Tier {
         entry: Entry<'_>,
         step: &HandStep<'_>,
         is_awaited: impl Fn() -> bool,
+        is_polled: impl Fn() -> bool,
         is_free: impl Fn() -> bool,
     ) -> bool {
         let HandStep {
@@ -223,7 +224,8 @@ impl Tier {
             }
             return false;
         }
-        let Some(bytes) = self.movable_bytes(entry) else {
+        // A polled value would return in each period, by a read that stops the core.
+        let Some(bytes) = self.movable_bytes(entry).filter(|_| !is_polled()) else {
             return false;
         };
         self.hand.movable += bytes as u64;
@@ -314,6 +316,7 @@ impl Shard {
         let mut visit = |entry: Entry<'_>| {
             warnings.extend(tier.warning_about(db, entry));
             let is_awaited = || self.waiting.needs(DbIndex(db), entry.key());
+            let is_polled = || self.waiting.polls(DbIndex(db), entry.key());
             // Active expiry would fetch such a hash again. Where it does not run, the deletions may wait behind held writes.
             let expires_soon = || {
                 is_expiry_running
@@ -321,7 +324,7 @@ impl Shard {
                     && entry.has_due_fields(now)
                     && !self.hidden.hides(entry.key())
             };
-            if tier.meet(entry, &step, is_awaited, || {
+            if tier.meet(entry, &step, is_awaited, is_polled, || {
                 is_free(Key::new(entry.key(), self.seed))
             }) && !expires_soon()
             {
