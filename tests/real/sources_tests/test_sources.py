@@ -82,6 +82,15 @@ class Harm(ImportTest):
                     source.ask("CONFIG", "SET", "repl-backlog-size", "4mb")
                     self.assertIn("a snapshot after all", self.assert_harmless(source, 0, "backup", source.folder / "backups", "--from", source.address))
 
+    def test_pending_entries_are_not_taken_for_a_large_element(self) -> None:
+        source = self.nearly_full_cache(
+            "for i = 1, 60000 do redis.call('XADD', 'large', i, 'f', 'v') end redis.call('XGROUP', 'CREATE', 'large', 'g', 0) "
+            "redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'large', '>') redis.call('XTRIM', 'large', 'MAXLEN', 1)"
+        )
+        target = self.cluster.server(DARTER)
+        self.assert_tool(0, "import", source.address, "--to", target.address, "--once")
+        self.assertEqual(target.ask("XPENDING", "large", "g"), source.ask("XPENDING", "large", "g"))
+
     def test_large_elements_after_small_ones_are_read_in_small_pieces(self) -> None:
         for words in ("'RPUSH', 'large'", "'ZADD', 'large', i", "'XADD', 'large', '*', 'f'", "'ARSET', 'large', i"):
             with self.subTest(words=words):

@@ -135,7 +135,7 @@ pub(crate) fn types(side: &mut Side, keys: &[Key]) -> Result<Vec<Vec<u8>>> {
 }
 
 /// Estimates in bytes. A key that is gone, or has another type by now, gets 0.
-fn sizes(side: &mut Side, keys: &[Key]) -> Result<Vec<u64>> {
+pub(super) fn sizes(side: &mut Side, keys: &[Key]) -> Result<Vec<u64>> {
     let mut units = vec![1; keys.len()];
     if side.features.has_memory_usage {
         let word_count = if side.features.has_samples { 5 } else { 3 };

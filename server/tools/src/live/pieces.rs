@@ -8,7 +8,7 @@ use super::stream_head::{StreamHead, id_text, parse_id};
 use super::throttle::rate_units;
 use super::types::{Hidden, row_named};
 use super::{Key, Result, Trouble, dump};
-use crate::reach::reply::{bytes, elements, fixed, integer, strings, unexpected};
+use crate::reach::reply::{bytes, elements, fixed, integer, number, strings, unexpected};
 use data::resp::value::Value;
 use engine::table::HashSeed;
 use engine::time::UnixMillis;
@@ -27,6 +27,8 @@ const CAUTIOUS_PIECES: u64 = 20_000;
 /// An element takes at most this multiple of its text in a server's memory, and this many further bytes.
 const MAX_MEMORY_FACTOR: usize = 4;
 const MAX_OVERHEAD_BYTES: usize = 256;
+/// MEMORY USAGE reports at most this for a group, a consumer or a pending entry. Redis 7 overrates the nodes of their trees.
+const MAX_GROUP_ITEM_BYTES: u64 = 2048;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -206,6 +208,23 @@ fn longest_field_bytes(side: &mut Side, key: &Key) -> Result<u64> {
     Ok(longest)
 }
 
+/// The part of a value's weight, `bytes`, that its present elements account for.
+fn weigh_elements(side: &mut Side, key: &Key, kind: Kind, mut bytes: u64) -> Result<u64> {
+    // A queue may have been drained since it was weighed.
+    if bytes > side.max_reply_bytes(key) {
+        bytes = bytes.min(dump::sizes(side, std::slice::from_ref(key))?[0]);
+    }
+    if kind == Kind::Stream {
+        for group in elements(side.ask(key, &[b"XINFO", b"GROUPS", &key.name])?)? {
+            let pairs = elements(group)?;
+            let count = |name: &str| number(&pairs, name).map_or(0, i64::unsigned_abs);
+            let items = count("pending").saturating_add(count("consumers") + 1);
+            bytes = bytes.saturating_sub(items.saturating_mul(MAX_GROUP_ITEM_BYTES));
+        }
+    }
+    Ok(bytes)
+}
+
 impl<'k> Pieces<'k> {
     /// None if the commands of its type don't show all of the value, or the server has no room for one of its elements.
     pub(crate) fn open(
@@ -223,7 +242,8 @@ impl<'k> Pieces<'k> {
             return Ok(None);
         };
         let length = integer(side.ask(key, &[kind.length_command(), &key.name])?)?;
-        let element_bytes = bytes / length.unsigned_abs().max(1);
+        let divisor = length.unsigned_abs().max(1);
+        let min_unread_bytes = weigh_elements(side, key, kind, *bytes)?;
         let max_bytes = side.max_reply_bytes(key);
         let stream = match kind {
             // Only its DUMP has the exact expiries of members and fields.
@@ -232,7 +252,7 @@ impl<'k> Pieces<'k> {
                 return Ok(None);
             }
             // A piece has at least one element, and a document is a single one.
-            _ if element_bytes > max_bytes => return Ok(None),
+            _ if min_unread_bytes / divisor > max_bytes => return Ok(None),
             Kind::Hash if *bytes > max_bytes && longest_field_bytes(side, key)? > max_bytes => {
                 return Ok(None);
             }
@@ -242,15 +262,14 @@ impl<'k> Pieces<'k> {
             },
             _ => None,
         };
-        let group_bytes = stream.as_ref().map_or(0, |head| head.groups.len());
         Ok(Some(Pieces {
             key,
             kind,
             hidden,
-            element_bytes: element_bytes as usize,
+            element_bytes: (bytes / divisor) as usize,
             unread_elements: length.unsigned_abs(),
             unread_bytes: *bytes,
-            min_unread_bytes: bytes.saturating_sub((MAX_MEMORY_FACTOR * group_bytes) as u64),
+            min_unread_bytes,
             stream,
             position: Some("0".to_owned()),
             count: 1,

@@ -19,7 +19,7 @@ const NO_ENTRIES: [u8; 9] = [0; 9];
 pub(crate) struct StreamHead {
     counters: Counters,
     /// As in a payload.
-    pub(super) groups: Vec<u8>,
+    groups: Vec<u8>,
     /// None if the server shows none.
     idempotence: Option<Idempotence>,
 }
