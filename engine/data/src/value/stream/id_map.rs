@@ -15,6 +15,7 @@
 use crate::defrag::Mover;
 use crate::memory::{Allocated, Changing};
 use std::collections::VecDeque;
+use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
@@ -30,7 +31,7 @@ struct Chunk<V> {
 }
 
 /// The pairs of a chunk. Shared ones are copied at their first change.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 enum Pairs<V> {
     Own(Vec<(StreamId, V)>),
     Shared(Arc<Vec<(StreamId, V)>>),
@@ -43,6 +44,12 @@ impl<V: Clone> Pairs<V> {
         let mut own = Vec::with_capacity(self.capacity());
         own.extend_from_slice(self.as_slice());
         *self = Pairs::Own(own);
+    }
+}
+
+impl<V: fmt::Debug> fmt::Debug for Pairs<V> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_list().entries(self.iter()).finish()
     }
 }
 
