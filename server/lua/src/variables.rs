@@ -67,13 +67,12 @@ impl SharedMachine {
     /// Frees the variables of libraries that were deleted or replaced.
     pub fn release_unused(&self, libraries: &Libraries) {
         let idle = &mut *self.0.lock();
-        if let Some(machine) = &mut idle.machine
-            && machine.follow_changes(libraries)
-        {
-            if machine.has_libraries() {
-                machine.collect_all();
-            } else {
+        if let Some(machine) = &mut idle.machine {
+            let has_dropped = machine.follow_changes(libraries);
+            if !machine.has_libraries() {
                 idle.machine = None;
+            } else if has_dropped {
+                machine.collect_all();
             }
         }
     }

@@ -193,7 +193,6 @@ impl Pool {
     /// Drops the compiled scripts, and with them the idle machines that have loaded no library.
     pub fn forget_scripts(&mut self) {
         let shared = &self.process.scripting;
-        shared.machine.release_unused(&shared.libraries);
         let generation = shared.cache.generation();
         self.idle.retain_mut(|(machine, _)| {
             machine.follow_changes(&shared.libraries);
