@@ -396,7 +396,10 @@ impl Dialogue {
     }
 
     fn reset(&mut self) {
-        (self.db, self.speaks_resp3, self.mode) = (0, false, ReplyMode::On);
+        (self.db, self.speaks_resp3) = (0, false);
+        if self.mode != ReplyMode::SkipNext {
+            self.mode = ReplyMode::On;
+        }
         self.subscriptions.clear();
         self.add("RESET", Expected::line("+RESET"));
     }
