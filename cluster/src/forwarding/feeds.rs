@@ -319,7 +319,8 @@ impl Forwarder {
         } in audience.newcomers.drain(..settled)
         {
             for (node, feed) in &audience.feeds {
-                let is_unknown = !matches!(feed, Feed::Open(_))
+                // A later feed follows a change of the owner or of the way to it, which subscribers outlast.
+                let is_unknown = matches!(feed, Feed::Failed(_))
                     || self
                         .unconfirmed_since(*feed)
                         .is_some_and(|time| time <= since);
