@@ -497,7 +497,7 @@ fn an_aborted_socket_is_reset_only_with_undelivered_output() {
         if has_output {
             std::io::copy(&mut std::io::repeat(1), &mut own).unwrap_err();
         }
-        super::socket::drop_output_at_close(&own.into());
+        socket::drop_output_at_close(&own.into());
         let end = std::io::copy(&mut peer, &mut std::io::sink());
         assert_eq!(end.is_err(), has_output);
     }
