@@ -121,7 +121,7 @@ class Verdicts(ImportTest):
             self.assertEqual((info["idmp-maxsize"], info["idmp-duration"], copy.ask("STRLEN", "log")), (7, 900, source.ask("STRLEN", "log")))
 
     def test_a_restore_reads_json_writes_as_its_source_did(self) -> None:
-        (folder := self.cluster.folder / "json").mkdir()
+        (folder := self.cluster.folder / "json").mkdir(parents=True)
         (folder / "appendonly.aof").write_bytes(encoded(["JSON.SET", "j", "$", '{"a":1}']) + encoded(["JSON.DEL", "j", "$.a"]))
         source = self.cluster.server(DARTER, ["--dir", str(folder), "--appendonly", "yes", "--json-source", "valkey-json"])
         self.assertEqual(self.restored(source.address, "--files").ask("JSON.GET", "j"), "{}")

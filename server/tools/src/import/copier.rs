@@ -248,8 +248,9 @@ impl Copier {
                 self.delete(&key)
             }
             Err(Trouble::NoRoom) => {
+                self.delete(&key)?;
                 self.notes.losses.add(dump::NO_ROOM.to_owned(), &key);
-                self.delete(&key)
+                Ok(())
             }
             result => result.map(|()| self.resting.begin(&key, bytes, began.elapsed())),
         }
