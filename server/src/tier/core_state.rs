@@ -182,9 +182,6 @@ impl CoreTier {
         let trouble =
             trouble.filter(|trouble| *trouble != Trouble::KeysFillMemory || used > max_memory / 2);
         let is_failing = trouble == Some(Trouble::Failing);
-        let is_replica = || process.replication.following.is_replica();
-        // A value that returns from a full tier makes room there for another, unless the limit has been lowered.
-        let is_overfull = process.storage.tier.surplus(max_size) > Some(max_memory / 8);
         tier.policy = Policy {
             max_memory,
             min_value: settings.tier.min_value.try_into().unwrap_or(usize::MAX),
@@ -195,7 +192,7 @@ impl CoreTier {
             files,
             is_exhausted: trouble == Some(Trouble::KeysFillMemory),
             is_stuck: is_failing || trouble == Some(Trouble::Full),
-            refuses_promotions: (is_failing || is_overfull && !is_replica())
+            refuses_promotions: is_failing
                 && !process.storage.loading.keeps_clients()
                 && Fill::of(used, max_memory.saturating_add(max_memory / 8)) == Fill::Exceeded,
             defers_reads: true,
@@ -205,7 +202,7 @@ impl CoreTier {
         shard.is_relieved = can_help || is_loading;
         shard.spares_cold = is_failing;
         // A replica can't refuse its primary's data, so it waits for its disk to work again.
-        let waits = can_help || is_failing && is_replica();
+        let waits = can_help || is_failing && process.replication.following.is_replica();
         if process.storage.tier.regulate(used, max_memory, waits) {
             process.threads.wake_all();
         }

@@ -666,24 +666,22 @@ fn a_snapshot_of_a_full_tier_causes_no_further_evictions() {
 
 #[test]
 #[ignore = "starts the server"]
-fn reads_that_lock_do_not_load_a_tier_that_takes_nothing() {
-    for setting in ["tier-max-size 1mb", "rdb-key-save-delay 2000"] {
-        let server = Server::with_options(2, &options(&["--tier-max-size", "500%"]));
-        let client = &mut connect(&server);
-        let keys = 0..KEYS / 8 * 7;
-        for_each(client, keys.clone(), |key| {
-            format!("SETRANGE {key} 20000 x")
+fn reads_that_lock_do_not_load_a_tier_that_a_snapshot_fills() {
+    let server = Server::with_options(2, &options(&["--tier-max-size", "500%"]));
+    let client = &mut connect(&server);
+    let keys = 0..KEYS / 8 * 7;
+    for_each(client, keys.clone(), |key| {
+        format!("SETRANGE {key} 20000 x")
+    });
+    assert!(ask(client, "CONFIG SET rdb-key-save-delay 2000").is_ok());
+    assert!(matches!(ask(client, "BGSAVE"), Reply::Simple(_)));
+    assert!(ask(client, "CLIENT TRACKING ON").is_ok());
+    for first in keys.step_by(64) {
+        for_each(client, first..first + 64, |key| {
+            format!("GETRANGE {key} 0 0")
         });
-        assert!(ask(client, &format!("CONFIG SET {setting}")).is_ok());
-        assert!(matches!(ask(client, "BGSAVE"), Reply::Simple(_)));
-        assert!(ask(client, "CLIENT TRACKING ON").is_ok());
-        for first in keys.step_by(64) {
-            for_each(client, first..first + 64, |key| {
-                format!("GETRANGE {key} 0 0")
-            });
-            let used = count(client, "memory", "used_memory_data");
-            assert!(used < 2 * MEMORY, "{setting}: {used}");
-        }
+        let used = count(client, "memory", "used_memory_data");
+        assert!(used < 2 * MEMORY, "{used}");
     }
 }
 
