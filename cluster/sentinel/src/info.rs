@@ -29,7 +29,7 @@ pub(super) struct Info {
     pub(super) role: Option<Role>,
     /// Hosts and ports of connected replicas, as the primary names them.
     pub(super) replicas: Vec<(String, u16)>,
-    /// Those of them that have their full copy.
+    /// The listed replicas that have finished their full sync.
     pub(super) online: Vec<(String, u16)>,
     pub(super) is_loading: bool,
     pub(super) primary_host: Option<String>,

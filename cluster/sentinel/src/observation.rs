@@ -131,7 +131,7 @@ impl Group {
             .collect()
     }
 
-    /// Begins to ask the unknown members in this replica's list whom they follow.
+    /// Starts polling INFO of the unknown servers in this replica's list of members, to learn their primary.
     fn probe_members(&mut self, id: ServerId, cx: &mut Context) {
         for (host, port) in self.unknown_members(id) {
             let Some(address) = cx.address(&host, port) else {

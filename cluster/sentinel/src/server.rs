@@ -123,7 +123,7 @@ pub(super) struct Server {
     pub(super) has_left_members: bool,
     /// Replicas that this primary lists, by the names that it knows.
     pub(super) listed: Vec<(String, u16)>,
-    /// Those of them that have their full copy.
+    /// The listed replicas that have finished their full sync.
     pub(super) online: Vec<(String, u16)>,
     pub(super) is_loading: bool,
     /// Time of the last hello message to it.

@@ -94,7 +94,7 @@ impl Client {
         last.is_none_or(|last| last.node == *node)
     }
 
-    /// Makes `node` the one on which it publishes. Returns true if it first needs a receipt of the former one.
+    /// Records that the client now publishes on `node`. Returns true if it first needs a receipt from the previous node.
     fn turn_to(&mut self, node: &Node, now: SteadyMillis) -> bool {
         let last = self.writes.publisher.replace(Publisher {
             node: node.clone(),

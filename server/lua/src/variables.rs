@@ -24,7 +24,7 @@ fn max_growth_bytes(live_bytes: usize) -> usize {
 #[derive(Default)]
 #[repr(C)]
 pub(super) struct VariableWatch {
-    /// True while a library is loaded.
+    /// True while the top-level code of a library runs.
     pub is_marking: bool,
     /// True after a write to a marked object.
     pub has_changed: bool,

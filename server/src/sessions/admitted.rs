@@ -58,7 +58,7 @@ pub(crate) fn close_gate(
     context.await_each(have_ended, then);
 }
 
-/// Calls `then` when the commands that wait for one of these reasons now have gone on.
+/// Calls `then` once all commands that are now held for one of these reasons are released.
 pub(crate) fn await_held(
     context: &mut CoreContext,
     holds: &'static [Hold],

@@ -115,7 +115,7 @@ impl ServerCore {
         );
     }
 
-    /// Gives the pause of this client its end, unless CLIENT UNPAUSE has come in between.
+    /// Sets the deadline of this client's pause, unless CLIENT UNPAUSE has come in between.
     pub(crate) fn end_pause_preparation(&mut self, client: u64, until: SteadyMillis, what: Paused) {
         let sessions = &mut self.sessions;
         let Some(index) = sessions.preparing_pause.iter().position(|id| *id == client) else {

@@ -48,7 +48,7 @@ impl Fence {
 /// The replies to FLUSHALL that wait for a snapshot.
 #[derive(Default)]
 pub(super) struct FlushReplies {
-    /// Those of this core's clients whose command is under way.
+    /// Fences of this core's clients whose FLUSHALL is still running.
     flushing: Vec<Fence>,
     /// On core 0: those whose snapshot has not begun.
     queued: Vec<Fence>,

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 pub(super) struct Overtaking {
     /// The words of the command that no invalidation has named.
     words: BTreeSet<Box<[u8]>>,
-    /// The other ones.
+    /// The keys that were invalidated while the read was blocked.
     keys: Vec<Box<[u8]>>,
     has_flush: bool,
 }
