@@ -31,6 +31,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 const MOST: usize = 100;
 /// Size of the stack for a report. That for signals has 8 KiB, of which the processor's registers may take half.
 const STACK: usize = 256 << 10;
+/// A longer line takes several writes.
+const MAX_WRITE_BYTES: usize = 1024;
 /// Time limit in seconds for finding names of functions.
 const TIMEOUT: u32 = 10;
 const SIGNALS: [c_int; 5] = [
@@ -201,17 +203,28 @@ fn write_names(stack: &Backtrace) {
 }
 
 /// The log file, written without allocating memory.
-struct Log(Option<OwnedFd>);
+struct Log {
+    /// None for standard output.
+    file: Option<OwnedFd>,
+    /// Other threads still log, so a line that took several writes could have their lines within it.
+    pending: [u8; MAX_WRITE_BYTES],
+    pending_bytes: usize,
+}
 
 impl Log {
     fn open() -> Log {
         let flags = OFlags::WRONLY | OFlags::APPEND | OFlags::CREATE | OFlags::CLOEXEC;
         let path = LOG.get().and_then(Option::as_ref);
-        Log(path.and_then(|path| open(path.as_c_str(), flags, Mode::from_raw_mode(0o644)).ok()))
+        Log {
+            file: path
+                .and_then(|path| open(path.as_c_str(), flags, Mode::from_raw_mode(0o644)).ok()),
+            pending: [0; MAX_WRITE_BYTES],
+            pending_bytes: 0,
+        }
     }
 
     fn descriptor(&self) -> BorrowedFd<'_> {
-        self.0
+        self.file
             .as_ref()
             .map_or(rustix::stdio::stdout(), OwnedFd::as_fd)
     }
@@ -224,16 +237,59 @@ impl Log {
     }
 
     fn line(&mut self, text: fmt::Arguments<'_>) {
-        // There is no other place to report a failed write.
-        let _ = match logging::is_legacy() {
-            true => writeln!(self, "{text}"),
-            false => logging::write_warning(self, text),
+        // `write_str` never fails.
+        let _ = if logging::is_legacy() {
+            writeln!(self, "{text}")
+        } else {
+            logging::write_warning(self, text)
         };
+        self.flush();
+    }
+
+    fn flush(&mut self) {
+        // There is no other place to report a failed write.
+        let _ = rustix::io::write(self.descriptor(), &self.pending[..self.pending_bytes]);
+        self.pending_bytes = 0;
     }
 }
 
 impl fmt::Write for Log {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        rustix::io::write(self.descriptor(), text.as_bytes()).map_or(Err(fmt::Error), |_| Ok(()))
+        for byte in text.bytes() {
+            if self.pending_bytes == MAX_WRITE_BYTES {
+                self.flush();
+            }
+            self.pending[self.pending_bytes] = byte;
+            self.pending_bytes += 1;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::net::UnixDatagram;
+
+    #[test]
+    fn a_line_takes_one_write_unless_it_is_very_long() {
+        let (writer, reader) = UnixDatagram::pair().expect("a pair of sockets");
+        let mut log = Log {
+            file: Some(writer.into()),
+            ..Log::open()
+        };
+        let next_write = || {
+            let mut bytes = [0; 2 * MAX_WRITE_BYTES];
+            let length = reader.recv(&mut bytes).expect("a datagram");
+            String::from_utf8_lossy(&bytes[..length]).into_owned()
+        };
+        let signal = libc::SIGABRT;
+        log.line(format_args!("signal {signal}, in a thread"));
+        let line = next_write();
+        assert!(line.contains("signal 6, in a thread") && line.ends_with('\n'));
+
+        let long = "x".repeat(MAX_WRITE_BYTES + 1);
+        log.line(format_args!("{long}"));
+        assert!((next_write() + &next_write()).contains(&long));
     }
 }
