@@ -201,11 +201,13 @@ fn core_gauges(core: &ServerCore, clients: ClientCounts) -> Gauges {
         protected_keys: protected.keys,
         protected_bytes: protected.bytes,
         counting_protected: protected.is_counting.into(),
-        lua_bytes: core
+        script_machine_bytes: core.scripting.pool.borrow().script_machine_bytes() as u64,
+        function_machine_bytes: core
             .scripting
             .pool
             .borrow()
-            .used_memory(core.context.engine.me().0 == 0) as u64,
+            .function_machine_bytes(core.context.engine.me().0 == 0)
+            as u64,
         token_bytes: shard.watch.token_bytes() as u64,
         tracked_keys: shard.tracking.keys() as u64,
         tracked_items: shard.tracking.items() as u64,

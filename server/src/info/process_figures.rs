@@ -130,7 +130,7 @@ impl Moment {
             budget("loaded_scripts", process.scripting.cache.loaded_bytes(), loaded_budget(settings)),
             budget("search_cursors", process.search.cursors.bytes() as u64, engine::search::Cursors::budget(maxmemory) as u64),
             budget("search_copies", process.ledger.indexes.copy_bytes() as u64, engine::search::MAX_COPY_BYTES as u64),
-            budget("lua", gauges.lua_bytes, cores * lua::MAX_MACHINE_BYTES as u64),
+            budget("lua", gauges.script_machine_bytes + gauges.function_machine_bytes, cores * lua::MAX_MACHINE_BYTES as u64),
             budget("tracking", tracking::memory_of(gauges.tracked_keys, gauges.tracked_items), tracking::budget(memory.tracking_table_max_keys)),
             budget("memcached", gauges.token_bytes, cores * engine::shard::cas::MAX_TOKEN_BYTES as u64),
         ]

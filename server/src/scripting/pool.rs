@@ -215,18 +215,27 @@ impl Pool {
         self.least_idle = self.idle.len();
     }
 
-    /// Memory used by the idle Lua machines, in bytes. One core counts the shared one.
-    pub fn used_memory(&self, counts_shared: bool) -> usize {
-        let own: usize = self
-            .idle
-            .iter()
-            .map(|(machine, _)| machine.used_memory())
-            .sum();
+    /// Bytes of the idle Lua machines that SCRIPT FLUSH would free.
+    pub fn script_machine_bytes(&self) -> usize {
+        self.idle_bytes(|machine| !machine.has_libraries())
+    }
+
+    /// Bytes of the idle Lua machines that have loaded a library. One core counts the shared machine.
+    pub fn function_machine_bytes(&self, counts_shared: bool) -> usize {
+        let own = self.idle_bytes(Machine::has_libraries);
         if counts_shared {
             own + self.process.scripting.machine.used_memory()
         } else {
             own
         }
+    }
+
+    fn idle_bytes(&self, counts: impl Fn(&Machine) -> bool) -> usize {
+        self.idle
+            .iter()
+            .filter(|(machine, _)| counts(machine))
+            .map(|(machine, _)| machine.used_memory())
+            .sum()
     }
 
     /// Replaces the users whose ACL rules apply to scripts that start afterwards.

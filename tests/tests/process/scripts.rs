@@ -478,6 +478,23 @@ fn variables_of_a_library_last_until_it_is_replaced() {
 
 #[test]
 #[ignore = "starts the server"]
+fn the_memory_of_functions_is_reported_apart_from_that_of_scripts() {
+    let server = Server::start(1);
+    let client = &mut connect(server.address());
+    let is_in_use = |client: &mut Client| {
+        ["lua", "vm_functions", "vm_total"]
+            .map(|name| count(client, "memory", &format!("used_memory_{name}")) > 0)
+    };
+    eval(client, "return 1", &[], &[]);
+    assert_eq!(is_in_use(client), [true, false, true]);
+    load_counter(client, "a", "f");
+    ask(client, "FCALL f 0");
+    ask(client, "SCRIPT FLUSH");
+    assert_eq!(is_in_use(client), [false, true, true]);
+}
+
+#[test]
+#[ignore = "starts the server"]
 fn declarations_may_have_capitals_and_quotes() {
     let server = Server::start(1);
     let client = &mut connect(server.address());

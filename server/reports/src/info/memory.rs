@@ -170,9 +170,10 @@ fn budgets(report: &Report, text: &mut Text) {
         .gauge("darter_memory_container_minimum_bytes");
 }
 
-/// Writes the memory of scripts. Scripts and functions share Lua machines, so all of Lua's memory is reported for scripts.
+/// Writes the memory of scripts. A Lua machine that runs both scripts and functions counts for functions.
 fn scripts(report: &Report, text: &mut Text) {
-    let lua = report.sum.gauges.lua_bytes as usize;
+    let lua = report.sum.gauges.script_machine_bytes as usize;
+    let functions = report.sum.gauges.function_machine_bytes as usize;
     let figures = &*report.memory;
     let (scripts, sources) = (figures.script_bytes, figures.library_bytes);
     text.line("used_memory_lua", lua)
@@ -188,9 +189,9 @@ fn scripts(report: &Report, text: &mut Text) {
         .gauge("redis_number_of_functions");
     text.line("number_of_libraries", figures.libraries)
         .gauge("redis_number_of_libraries");
-    text.line("used_memory_vm_functions", 0)
+    text.line("used_memory_vm_functions", functions)
         .gauge("redis_memory_used_vm_functions_bytes");
-    text.bytes("used_memory_vm_total", lua);
+    text.bytes("used_memory_vm_total", lua + functions);
     text.line("used_memory_functions", sources)
         .gauge("redis_memory_used_functions_bytes");
     text.bytes("used_memory_scripts", scripts + sources)

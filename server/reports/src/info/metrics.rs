@@ -128,8 +128,10 @@ counters! {
         move_bytes,
         /// Bytes on their way to and from the tier's disk.
         tier_bytes,
-        /// Memory of the Lua machines, in bytes.
-        lua_bytes,
+        /// Memory of the Lua machines without a library, in bytes.
+        script_machine_bytes,
+        /// Memory of the Lua machines that have loaded a library, in bytes.
+        function_machine_bytes,
         /// Memory of memcached's tokens, in bytes.
         token_bytes,
         /// Keys that clients track.
