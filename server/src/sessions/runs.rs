@@ -33,7 +33,7 @@ impl ServerCore {
             .tracked
             .as_ref()
             .is_some_and(|tracked| tracked.is_after_caching());
-        if !connection.options.gets_replies()
+        if !connection.options.has_replies()
             || is_after_caching
             || !self.active_gates(connection).are_usual()
         {

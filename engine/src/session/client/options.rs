@@ -94,12 +94,6 @@ impl ClientOptions {
         self.reply_mode == ReplyMode::On
     }
 
-    /// True unless CLIENT REPLY mutes the next command.
-    #[inline]
-    pub fn gets_replies(&self) -> bool {
-        matches!(self.reply_mode, ReplyMode::On)
-    }
-
     /// Begins a command. Returns true if its reply is not sent.
     #[inline]
     pub fn mutes_next(&mut self) -> bool {
