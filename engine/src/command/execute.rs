@@ -32,7 +32,7 @@ pub fn execute(
     out: &mut Vec<u8>,
 ) {
     execute_in(
-        &mut ShardContext::new(shard, db, now, caller),
+        &mut ShardContext::new(shard, db, now, caller, command.flags),
         command,
         args,
         out,
@@ -66,7 +66,6 @@ pub(crate) fn execute_handler(
     args: &Args<'_>,
     out: &mut Vec<u8>,
 ) {
-    context.command_flags = command.flags;
     let mut reply = ReplyWriter::bounded(out, caller.protocol, caller.bound);
     let start = reply.position();
     if let Err(error) = handler(context, args, &mut reply) {
@@ -97,7 +96,6 @@ fn execute_any(
     args: &Args<'_>,
     out: &mut Vec<u8>,
 ) {
-    context.command_flags = command.flags;
     let caller = context.caller();
     // If a function joins the parts, it reads them in RESP2, and not the client.
     let protocol = if is_joined_by_function(command) {
@@ -178,7 +176,6 @@ pub fn attempt(
     is_open: impl Fn(usize) -> bool,
     out: &mut Vec<u8>,
 ) -> Attempt {
-    context.command_flags = command.flags;
     let steps = &waits.steps;
     let keys = key_positions(command.keys, args);
     context.may_repeat_keys = may_repeat_keys(command, args, keys.iter().copied());

@@ -259,7 +259,8 @@ impl Participant {
         let (op, registered) = (&block.ops[index], table().registered(command));
         let (args, mut at) = (block.args(op), registered.first_key_index);
         let entries = &block.entries[op.entries()];
-        let mut context = ShardContext::new(&mut self.shard, op.db, now, op.caller)
+        let flags = registered.row.flags;
+        let mut context = ShardContext::new(&mut self.shard, op.db, now, op.caller, flags)
             .sharing_reply(matches!(op.reply_to, ReplyTo::Client(_)));
         if let [first, further @ ..] = entries {
             context.set_first_key(KnownKey::new(args.at(at), first.key));
@@ -606,10 +607,9 @@ impl Participant {
                     .run
                     .steps()
                     .expect("only commands with steps are gathered");
-                let mut context = ShardContext::new(&mut self.shard, db, now, caller);
+                let mut context = ShardContext::new(&mut self.shard, db, now, caller, row.flags);
                 let args = block.args(&block.ops[index]);
                 context.may_repeat_keys = may_repeat_keys;
-                context.command_flags = row.flags;
                 let payload =
                     if row.has(Traits::TAKES_FIRST_KEY) && follows_existing_key(block, index) {
                         Payload::Present
@@ -621,8 +621,8 @@ impl Participant {
                 block.done_mut(index).took = self.shard.meter.step(command);
             }
             OpKind::LookUp(command) => {
-                let mut context = ShardContext::new(&mut self.shard, db, now, caller);
-                context.command_flags = table().row(command).flags;
+                let flags = table().row(command).flags;
+                let mut context = ShardContext::new(&mut self.shard, db, now, caller, flags);
                 let found = look(&mut context, &block.args(&block.ops[index]));
                 block.set_payload(index, Payload::Found(found));
                 block.done_mut(index).took = self.shard.meter.step(command);
@@ -631,8 +631,8 @@ impl Participant {
                 let steps = table().row(command).run.steps();
                 let steps = steps.expect("only commands with steps are applied");
                 let payload: Payload = block.take_payload(index);
-                let mut context = ShardContext::new(&mut self.shard, db, now, caller);
-                context.command_flags = table().row(command).flags;
+                let flags = table().row(command).flags;
+                let mut context = ShardContext::new(&mut self.shard, db, now, caller, flags);
                 (steps.apply)(
                     &mut context,
                     &block.args(&block.ops[index]),

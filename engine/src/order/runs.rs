@@ -14,6 +14,7 @@ use super::participant::{OpContext, Participant};
 use super::prepared::{Entry, Prepared};
 use crate::command::args::{Args, Span};
 use crate::command::execute::execute_handler;
+use crate::command::flags::Flags;
 use crate::command::table::{CommandId, table};
 use crate::effect::log_form::EntryPosition;
 use crate::effect::log_position::LogPosition;
@@ -171,12 +172,19 @@ impl Core {
                 && !shard.has_done_heavy_step()
                 && (shard.changes == changes || shard.room() == Room::Available)
         };
-        let context = ShardContext::new(shard, request.db, request.now, request.caller);
+        let context = ShardContext::new(
+            shard,
+            request.db,
+            request.now,
+            request.caller,
+            Flags::empty(),
+        );
         run_commands::<false>(context, commands, out, |_| now.begin_own(me), goes_on)
     }
 }
 
 /// Runs commands as long as they need nothing but a copy of their reply, and `goes_on` is true for the span of that.
+/// Each command replaces the flags of `context`.
 #[inline(always)]
 fn run_commands<'a, const HAS_TRAVELLED: bool>(
     context: ShardContext<'_>,
@@ -199,7 +207,8 @@ fn run_commands<'a, const HAS_TRAVELLED: bool>(
         if needs_positions {
             context.shard().log.position = EntryPosition::Unit(position(entry), 0);
         }
-        context.set_first_key(KnownKey::new(args.at(command.first_key_index), entry.key));
+        let key = KnownKey::new(args.at(command.first_key_index), entry.key);
+        context.begin_command(command.row.flags, key);
         let handler = command.keyed_handler.expect("a keyed command has one");
         execute_handler(context, caller, command.row, handler, &args, out);
         let shard = context.shard();
@@ -279,7 +288,7 @@ impl Participant {
                     spans.push(span);
                     !is_alone
                 };
-                let context = ShardContext::new(&mut self.shard, db, now, caller);
+                let context = ShardContext::new(&mut self.shard, db, now, caller, Flags::empty());
                 unusual = run_commands::<true>(context, &mut rest, out, position, goes_on)
                     .map(|last| last.start);
             } else {

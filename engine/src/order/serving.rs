@@ -154,7 +154,8 @@ impl Participant {
         };
         self.locks.end_early_tie(asker.id);
         let row = table().row(asker.command);
-        let mut context = ShardContext::new(&mut self.shard, asker.db, now, asker.caller);
+        let mut context =
+            ShardContext::new(&mut self.shard, asker.db, now, asker.caller, row.flags);
         match attempt(&mut context, row, waits, args, |_| true, out) {
             Attempt::Waits(words) if may_block => {
                 self.wait(asker, words, true);
@@ -316,7 +317,8 @@ impl Participant {
     /// Deletes an expired key, so that later commands of this tick, whose time is older, don't add elements to it.
     fn delete_if_expired(&mut self, name: &KeyName, now: UnixMillis) {
         let changes = self.shard.changes;
-        ShardContext::new(&mut self.shard, name.db, now, Caller::default()).exists(&name.key);
+        let caller = Caller::default();
+        ShardContext::new(&mut self.shard, name.db, now, caller, Flags::empty()).exists(&name.key);
         if self.shard.changes != changes {
             self.shard.log.nothing();
             self.record(changes, name.db, &OwnedArgs::default().as_args());
@@ -389,7 +391,7 @@ impl Participant {
         let changes = self.shard.changes;
         // The meter is still timing the command that unblocked this one.
         let began = self.shard.meter.now();
-        let mut context = ShardContext::new(&mut self.shard, db, now, caller);
+        let mut context = ShardContext::new(&mut self.shard, db, now, caller, row.flags);
         let fetch = |at: &usize| {
             let shard = context.shard();
             shard.fetch_blocking(db, args.at(*at), now)?;

@@ -123,7 +123,8 @@ impl Core {
                 None => (prepared.command.row, args),
                 Some(wide) => (table().row(wide.command), wide.args.as_args()),
             };
-            let mut context = ShardContext::new(shard, request.db, request.now, request.caller);
+            let mut context =
+                ShardContext::new(shard, request.db, request.now, request.caller, row.flags);
             if let Some(key) = prepared.known_key(&args) {
                 context.set_first_key(key);
             }

@@ -102,7 +102,7 @@ impl Core {
         } else {
             DataAccess::Later
         };
-        match choose(&mut self.context_for(request), args, access) {
+        match choose(&mut self.context_for(request, command), args, access) {
             Err(error) => answer_error(&error, out),
             Ok(Pace::UnderLocks) => {
                 let plan = Plan::Steps(placed_keys(row, args, &self.placement));
@@ -190,7 +190,7 @@ impl Core {
         self.begin_own();
         let (Request { db, now, .. }, shard) = (request, &mut self.participant.shard);
         let changes = shard.changes;
-        let context = ShardContext::new(shard, db, now, request.caller);
+        let context = ShardContext::new(shard, db, now, request.caller, row.flags);
         execute_in(&mut context.sharing_reply(true), row, args, out);
         // As in Redis, expired keys that SCAN deletes are logged without MULTI and EXEC.
         match shard.log.is_read && row.keys.is_empty() && row.flags.contains(Flags::READONLY) {

@@ -151,8 +151,7 @@ impl Participant {
         };
         let budget = &mut Budget::new(units);
         let began = self.shard.meter.now();
-        let context = &mut ShardContext::new(&mut self.shard, op.db, now, op.caller);
-        context.command_flags = row.flags;
+        let context = &mut ShardContext::new(&mut self.shard, op.db, now, op.caller, row.flags);
         let answer = match (payload, row.run) {
             (Payload::Subtask(mut subtask), _) => {
                 subtask.run(context, occasion, budget);
@@ -178,8 +177,9 @@ impl Participant {
 }
 
 impl Core {
-    pub(super) fn context_for(&mut self, request: Request) -> ShardContext<'_> {
-        ShardContext::new(self.shard(), request.db, request.now, request.caller)
+    pub(super) fn context_for(&mut self, request: Request, command: CommandId) -> ShardContext<'_> {
+        let flags = table().row(command).flags;
+        ShardContext::new(self.shard(), request.db, request.now, request.caller, flags)
     }
 
     /// Begins a command with [`Run::Task`].
@@ -199,7 +199,7 @@ impl Core {
             DataAccess::Direct
         };
         let began = self.shard_ref().meter.now();
-        match begin(&mut self.context_for(request), args, access) {
+        match begin(&mut self.context_for(request, command), args, access) {
             Ok(task) => self.start_task(request, command, task, began, args, out),
             Err(error) => answer_error(&error, out),
         }
@@ -293,7 +293,7 @@ impl Core {
         let task = running.task.as_mut().expect("a ready task has returned");
         let step = &mut Step {
             finished_until: self.logged_horizon(),
-            context: self.context_for(request),
+            context: self.context_for(request, running.command),
             args: *args,
             occasion,
             out,
@@ -494,7 +494,8 @@ impl Core {
             return;
         };
         task.take_gathered(others);
-        let context = ShardContext::new(self.shard(), unit.db, transaction.now, caller);
+        let flags = table().row(command).flags;
+        let context = ShardContext::new(self.shard(), unit.db, transaction.now, caller, flags);
         match advance_locked(&mut **task, context, &unit.args.as_args(), &mut unit.reply) {
             Ok(Next::Visit) => {
                 let (key, shard) = keys[0];

@@ -69,13 +69,19 @@ pub struct ShardContext<'a> {
     /// False if the command is known to name no key twice.
     pub may_repeat_keys: bool,
     /// The flags of the running command.
-    pub(crate) command_flags: Flags,
+    command_flags: Flags,
 }
 
 impl<'a> ShardContext<'a> {
-    /// Access to database `db` of `shard` at the time `now`.
+    /// Access to database `db` of `shard` at the time `now`, for a command with these flags.
     #[inline(always)]
-    pub fn new(shard: &'a mut Shard, db: DbIndex, now: UnixMillis, caller: Caller) -> Self {
+    pub fn new(
+        shard: &'a mut Shard,
+        db: DbIndex,
+        now: UnixMillis,
+        caller: Caller,
+        command_flags: Flags,
+    ) -> Self {
         debug_assert!(
             (db.0 as usize) < shard.databases.len(),
             "the number of the database was checked"
@@ -97,16 +103,19 @@ impl<'a> ShardContext<'a> {
             last_known: Cell::new(0),
             may_share_reply: false,
             may_repeat_keys: true,
-            command_flags: Flags::empty(),
+            command_flags,
         }
     }
 
     /// A context with the same shard, database, time, caller and command, for a function that takes a context by value.
     pub(crate) fn reborrow(&mut self) -> ShardContext<'_> {
-        ShardContext {
-            command_flags: self.command_flags,
-            ..ShardContext::new(self.shard, self.db, self.now, self.caller)
-        }
+        ShardContext::new(
+            self.shard,
+            self.db,
+            self.now,
+            self.caller,
+            self.command_flags,
+        )
     }
 
     /// Provides the keys of the command that are hashed and prefetched already.
@@ -115,7 +124,14 @@ impl<'a> ShardContext<'a> {
         self.known = known;
     }
 
-    /// Provides the first key of the next command.
+    /// Begins the next command of a run, whose commands share one context.
+    #[inline(always)]
+    pub(crate) fn begin_command(&mut self, flags: Flags, key: KnownKey) {
+        self.command_flags = flags;
+        self.first_key = key;
+    }
+
+    /// Provides the first key of the command.
     #[inline(always)]
     pub(crate) fn set_first_key(&mut self, key: KnownKey) {
         self.first_key = key;

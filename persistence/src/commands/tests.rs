@@ -3,6 +3,7 @@ use crate::rdb::format::Version;
 use crate::rdb::payload;
 use engine::command::args::OwnedArgs;
 use engine::command::execute::execute;
+use engine::command::flags::Flags;
 use engine::command::spec::Command;
 use engine::effect::log_form::LogForm;
 use engine::keyspace::key::HashSeed;
@@ -21,7 +22,7 @@ fn shard() -> Shard {
 }
 
 fn context(shard: &mut Shard) -> ShardContext<'_> {
-    ShardContext::new(shard, DbIndex(0), NOW, Caller::default())
+    ShardContext::new(shard, DbIndex(0), NOW, Caller::default(), Flags::empty())
 }
 
 fn set(shard: &mut Shard, key: &str, value: &str) {

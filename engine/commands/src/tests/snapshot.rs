@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use proptest::prelude::*;
 
 use crate::driver::{NOW, run, run_in, shard};
+use engine::command::flags::Flags;
 use engine::keyspace::entry::{Entry, EntryMut};
 use engine::keyspace::key::{HashSeed, Key};
 use engine::keyspace::walk::Sink;
@@ -336,7 +337,7 @@ fn walk(shard: &mut Shard, steps: usize) {
 
 /// Walks while the value of `key` is on another core.
 fn walk_during_loan(shard: &mut Shard, key: &[u8], steps: usize) {
-    let mut context = ShardContext::new(shard, DbIndex(0), NOW, Caller::default());
+    let mut context = ShardContext::new(shard, DbIndex(0), NOW, Caller::default(), Flags::empty());
     let loan = context.lend(key, |_| true).expect("each type is accepted");
     walk(context.shard(), steps);
     if let Some(loan) = loan {

@@ -3,6 +3,7 @@
 mod protected;
 
 use super::*;
+use crate::command::flags::Flags;
 use crate::effect::event::Event;
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
@@ -88,6 +89,7 @@ impl Cache {
             self.db,
             self.now,
             Caller::default(),
+            Flags::empty(),
         )
     }
 
