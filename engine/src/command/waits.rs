@@ -7,6 +7,7 @@ use super::payload::Payload;
 use super::steps::Steps;
 use super::timeout::Timeout;
 use crate::resp::reply::ReplyWriter;
+use crate::shard::waiting::Timer;
 use crate::time::UnixMillis;
 use crate::value::ValueRef;
 
@@ -24,8 +25,8 @@ pub struct Waits {
     /// True if the command at this key index can be served by the given value (`None` for a missing key). Invariant: the
     /// command then succeeds, unless another client changes the key first.
     pub ready: fn(&Args<'_>, usize, Option<ValueRef<'_>>, UnixMillis) -> bool,
-    /// True if the passing of time alone can make a key ready. Such keys are checked periodically.
-    pub is_timed: fn(&Args<'_>) -> bool,
+    /// The command's timer, if the passing of time alone can make a key ready. Such keys are checked periodically.
+    pub timer: fn(&Args<'_>) -> Option<Timer>,
     /// The name of a group of commands for which `ready` always gives the same answer. So a key asks only one of them in vain.
     pub group: fn(&Args<'_>) -> Option<Box<[u8]>>,
     /// Reply of the command in MULTI, and of one that must not block, if there is no data.

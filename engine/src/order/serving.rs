@@ -200,7 +200,7 @@ impl Participant {
             socket: asker.socket,
             kind: waits.kind,
             ready: waits.ready,
-            is_timed: (waits.is_timed)(&args),
+            timer: (waits.timer)(&args),
             group: (waits.group)(&args),
             db: asker.db,
             caller: asker.caller,

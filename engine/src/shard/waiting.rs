@@ -29,7 +29,7 @@ use crate::effect::log_form::EntryPosition;
 use crate::key::partition::{ByPartition, Partition, Partitioning};
 use crate::key::placement::ShardId;
 use crate::key::slot::Slot;
-use crate::keyspace::DbIndex;
+use crate::keyspace::{DbIndex, Entry, Key};
 use crate::split_map::SplitMap;
 use crate::value::ValueRef;
 
@@ -87,6 +87,10 @@ impl Descriptor {
     pub const NONE: Descriptor = Descriptor(-1);
 }
 
+/// Gets the words of a blocked command, a value and the present time. Returns the time from which the value can serve the command
+/// without a change, or `None` for never.
+pub type Timer = fn(&Args<'_>, ValueRef<'_>, UnixMillis) -> Option<UnixMillis>;
+
 /// A command that is blocked on keys of this shard.
 #[derive(Debug)]
 pub struct Waiter {
@@ -100,8 +104,8 @@ pub struct Waiter {
     pub kind: BlockingKind,
     /// Decides if a key can serve the command, see [`Waits::ready`](crate::command::waits::Waits::ready).
     pub ready: fn(&Args<'_>, usize, Option<ValueRef<'_>>, UnixMillis) -> bool,
-    /// True if the passing of time alone can make a key ready.
-    pub is_timed: bool,
+    /// Its timer, if the passing of time alone can make a key ready.
+    pub timer: Option<Timer>,
     /// See [`Waits::group`](crate::command::waits::Waits::group).
     pub group: Option<Box<[u8]>>,
     /// Its database.
@@ -208,8 +212,8 @@ struct Queue {
     is_touched: bool,
     /// Number of waiters that have to be served even if the key is missing, because they report an error.
     woken_by_deletion: usize,
-    /// Number of [timed](Waiter::is_timed) waiters.
-    timed: usize,
+    /// While the value is cold, time alone makes no waiter ready before this moment. 0 if that is unknown.
+    alarm: UnixMillis,
     /// Number of waiters of each [group](Waiter::group).
     groups: Map<Box<[u8]>, usize>,
 }
@@ -223,7 +227,7 @@ struct Room {
     targets: Map<KeyName, usize>,
     /// Number of waiters that are not [local](Waiter::is_local).
     distant: usize,
-    /// Waiters for which [`Waiter::is_timed`] is true.
+    /// Waiters that have a [`Timer`].
     timed: BTreeSet<WaiterId>,
     /// Replies to clients that were served while they had no home.
     kept_replies: Map<WaiterId, Vec<u8>>,
@@ -311,27 +315,20 @@ impl WaitTable {
         }
     }
 
-    /// Schedules a check of the keys that the passing of time may have made ready.
-    pub fn touch_timed(&mut self) {
-        let mut waiters = Vec::new();
-        for room in self.rooms.values() {
-            waiters.extend(room.timed.iter().map(|id| room.seats[id].waiter.clone()));
+    /// To be called before a value moves to the disk. Notes when the [timers](Timer) of its waiters need it again.
+    pub(crate) fn set_alarm(&mut self, db: DbIndex, entry: Entry<'_>, now: UnixMillis) {
+        let room = self.rooms.at_key(entry.key());
+        if let Some(queue) = room.queues.get_mut(&KeyRef(db, entry.key()))
+            && let Some(value) = entry.hot_value()
+        {
+            let seats = &room.seats;
+            let times = queue.waiters.values().filter_map(|id| {
+                let waiter = &seats[id].waiter;
+                let timer = waiter.timer?;
+                timer(&waiter.args.as_args(), value, now)
+            });
+            queue.alarm = times.min().unwrap_or(UnixMillis(i64::MAX));
         }
-        for waiter in waiters {
-            for source in &waiter.sources {
-                let KeyRef(db, key) = waiter.name(*source);
-                self.touch(db, key, Slot::of(key), EntryPosition::Unknown);
-            }
-        }
-    }
-
-    /// True if [`Self::touch_timed`] touches this key, so that its value is read in each period.
-    pub(crate) fn polls(&self, db: DbIndex, key: &[u8]) -> bool {
-        !self.is_empty()
-            && self
-                .room_of(key)
-                .and_then(|room| room.queues.get(&KeyRef(db, key)))
-                .is_some_and(|queue| queue.timed > 0)
     }
 
     /// Records a change of all keys of a database.
@@ -375,8 +372,8 @@ impl WaitTable {
             let queue = queues.get_or_insert_with(waiter.name(source).owned(), Queue::default);
             let twice = queue.waiters.insert(arrival, waiter.id);
             debug_assert!(twice.is_none(), "keys are listed without duplicates");
+            queue.alarm = UnixMillis(0);
             queue.woken_by_deletion += usize::from(waiter.kind.wakes_on_deletion());
-            queue.timed += usize::from(waiter.is_timed);
             if let Some(group) = &waiter.group {
                 *queue.groups.entry(group.clone()).or_default() += 1;
             }
@@ -398,7 +395,7 @@ impl WaitTable {
                 self.distant += 1;
                 room.distant += 1;
             }
-            if waiter.is_timed {
+            if waiter.timer.is_some() {
                 room.timed.insert(waiter.id);
             }
             Seat {
@@ -424,7 +421,6 @@ impl WaitTable {
             let was_there = queue.waiters.remove(&seat.arrival).is_some();
             debug_assert!(was_there, "a blocked client is in the queues of its keys");
             queue.woken_by_deletion -= usize::from(waiter.kind.wakes_on_deletion());
-            queue.timed -= usize::from(waiter.is_timed);
             if let Some(group) = &waiter.group
                 && let Some((group, count @ 2..)) = queue.groups.remove_entry(group)
             {
@@ -509,6 +505,34 @@ impl WaitTable {
 }
 
 impl super::Shard {
+    /// Schedules a check of the keys that the passing of time may have made ready.
+    pub fn touch_timed(&mut self, now: UnixMillis) {
+        let mut waiters = Vec::new();
+        for room in self.waiting.rooms.values() {
+            waiters.extend(room.timed.iter().map(|id| room.seats[id].waiter.clone()));
+        }
+        for waiter in waiters {
+            for source in &waiter.sources {
+                let KeyRef(db, key) = waiter.name(*source);
+                if !self.awaits_alarm(db, key, now) {
+                    self.waiting
+                        .touch(db, key, Slot::of(key), EntryPosition::Unknown);
+                }
+            }
+        }
+    }
+
+    /// True if a check of this key would read its value from the disk in vain.
+    fn awaits_alarm(&self, db: DbIndex, key: &[u8], now: UnixMillis) -> bool {
+        let room = self.waiting.room_of(key);
+        let queue = room.and_then(|room| room.queues.get(&KeyRef(db, key)));
+        queue.is_some_and(|queue| now < queue.alarm)
+            && self
+                .database(db)
+                .get(Key::new(key, self.seed))
+                .is_some_and(|entry| entry.is_cold())
+    }
+
     /// Adds a waiter at the end of its queues on this shard.
     pub(crate) fn add_waiter(&mut self, waiter: Waiter) {
         self.waiting.add(waiter, &self.owned_slots);
@@ -527,7 +551,7 @@ mod tests {
             socket: Descriptor::NONE,
             kind,
             ready: |_, _, _, _| true,
-            is_timed: false,
+            timer: None,
             group: None,
             db: DbIndex(0),
             caller: Caller::default(),
@@ -597,19 +621,6 @@ mod tests {
         remove(&mut table, 3);
         remove(&mut table, 5);
         assert!(table.is_empty() && !table.has_distant());
-    }
-
-    #[test]
-    fn a_key_is_polled_while_it_has_a_timed_waiter() {
-        let mut table = WaitTable::default();
-        for id in [1, 2] {
-            let mut reader = waiter(id, BlockingKind::GroupRead, &["a"]);
-            reader.is_timed = id == 2;
-            table.add(reader, &OwnedSlots::whole());
-        }
-        assert!(table.polls(DbIndex(0), b"a"));
-        remove(&mut table, 2);
-        assert!(!table.polls(DbIndex(0), b"a"));
     }
 
     #[test]

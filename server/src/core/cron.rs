@@ -234,7 +234,7 @@ impl ServerCore {
 /// Serves blocked clients for which entries have become idle. That is a write, so it pauses whenever expiry does.
 fn serve_timed(context: &mut CoreContext) {
     if !context.engine.shard_ref().keeps_expired(context.now) {
-        context.engine.shard().waiting.touch_timed();
+        context.engine.shard().touch_timed(context.now);
         context.engine.serve_touched(context.now);
     }
 }

@@ -449,3 +449,40 @@ fn deliveries_of_one_millisecond_keep_their_order() {
         },
     );
 }
+
+#[test]
+fn streams_stay_cold_until_their_blocked_readers_can_claim() {
+    for shards in [1, 3] {
+        let mut settings = Settings::default();
+        settings.tier.dir = Some(".".into());
+        let mut server = HandDriven::new(shards, settings);
+        let client = server.connect();
+        assert_eq!(server.ask(client, "CONFIG SET maxmemory 64mb"), "+OK\r\n");
+        let body = "x".repeat(50_000);
+        let mut readers = Vec::new();
+        for stream in 0..60 {
+            let streams = format!("STREAMS s{stream} >");
+            server.ask(client, &format!("XADD s{stream} 1 f {body}"));
+            server.ask(client, &format!("XADD s{stream} 2 f job"));
+            server.ask(client, &format!("XGROUP CREATE s{stream} g 1"));
+            server.ask(client, &format!("XREADGROUP GROUP g first {streams}"));
+            let [patient, eager] = [900_000, 60_000].map(|idle| {
+                let reader = server.connect();
+                let read = format!("XREADGROUP GROUP g c BLOCK 0 CLAIM {idle} {streams}");
+                assert_eq!(server.ask(reader, &read), "");
+                reader
+            });
+            readers.push((patient, eager));
+        }
+        assert_eq!(server.ask(client, "CONFIG SET maxmemory 2mb"), "+OK\r\n");
+        (0..30).for_each(|_| server.pass(100));
+        let figures = server.tier_figures();
+        assert!(figures.keys >= 15, "{}", figures.keys);
+        assert_eq!(figures.blocking_reads, 0);
+        server.pass(60_000);
+        for (patient, eager) in readers {
+            assert_eq!(server.take_text(patient), "");
+            assert!(server.take_text(eager).contains("job"));
+        }
+    }
+}

@@ -25,7 +25,7 @@ const WAITS: Waits = Waits {
         seconds(args.at(5))
     },
     ready,
-    is_timed: |_| false,
+    timer: |_| None,
     group: |_| None,
     nothing: |reply| reply.null(),
     words: same_words,

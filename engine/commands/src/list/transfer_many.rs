@@ -120,7 +120,7 @@ pub(super) const BLMOVEM: Command = Command {
                     .is_ok_and(|request| request.count_from(list).is_some())
             })
         },
-        is_timed: |_| false,
+        timer: |_| None,
         group: |_| None,
         nothing: |reply| reply.null_array(),
         words: same_words,

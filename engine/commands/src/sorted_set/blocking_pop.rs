@@ -51,7 +51,7 @@ const LOWEST: Waits = Waits {
     kind: BlockingKind::Pop,
     timeout: |args| seconds(args.at(args.len() - 1)),
     ready,
-    is_timed: |_| false,
+    timer: |_| None,
     group: |_| None,
     nothing: |reply| reply.null_array(),
     words: same_words,

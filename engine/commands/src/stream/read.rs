@@ -48,7 +48,7 @@ const WAITS: Waits = Waits {
     kind: BlockingKind::Read,
     timeout,
     ready,
-    is_timed: |_| false,
+    timer: |_| None,
     group: |_| None,
     nothing: |reply| reply.null_array(),
     words,

@@ -23,6 +23,7 @@ use engine::command::waits::{BlockingKind, Waits, same_words};
 use engine::effect::log_form::ShardLog;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
+use engine::shard::waiting::Timer;
 use engine::time::UnixMillis;
 use engine::value::ValueRef;
 use engine::value::stream::Stream;
@@ -83,9 +84,7 @@ const WAITS: Waits = Waits {
     kind: BlockingKind::GroupRead,
     timeout,
     ready,
-    is_timed: |args| {
-        ReadOptions::parse(args, Reader::Member).is_ok_and(|options| options.claim.is_some())
-    },
+    timer,
     group: |args| {
         let options = ReadOptions::parse(args, Reader::Member).ok()?;
         // With CLAIM, readiness also depends on the command's own idle time.
@@ -398,6 +397,29 @@ fn deliver(
         changes: usize::from(!delivery.ids().is_empty()) + delivery.claimed.len(),
         created,
     }
+}
+
+fn timer(args: &Args<'_>) -> Option<Timer> {
+    ReadOptions::parse(args, Reader::Member).ok()?.claim?;
+    Some(ready_from)
+}
+
+/// The [`Timer`] of `CLAIM`.
+fn ready_from(args: &Args<'_>, value: ValueRef<'_>, now: UnixMillis) -> Option<UnixMillis> {
+    if ready(args, 0, Some(value), now) {
+        return Some(now);
+    }
+    let options = ReadOptions::parse(args, Reader::Member).ok()?;
+    let ValueRef::Stream(stream) = value else {
+        return None;
+    };
+    let mut pending = stream.group(options.group)?.longest_idle();
+    let (_, oldest) = pending.find(|(id, _)| stream.may_have_entry(*id))?;
+    oldest
+        .delivered
+        .0
+        .checked_add(options.claim?)
+        .map(UnixMillis)
 }
 
 /// True if the stream has new or idle entries for the group, or if the group or stream was deleted, which ends the wait with an

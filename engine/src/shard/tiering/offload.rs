@@ -208,7 +208,6 @@ impl Tier {
         entry: Entry<'_>,
         step: &HandStep<'_>,
         is_awaited: impl Fn() -> bool,
-        is_polled: impl Fn() -> bool,
         is_free: impl Fn() -> bool,
     ) -> bool {
         let HandStep {
@@ -224,8 +223,7 @@ impl Tier {
             }
             return false;
         }
-        // A polled value would return in each period, by a read that stops the core.
-        let Some(bytes) = self.movable_bytes(entry).filter(|_| !is_polled()) else {
+        let Some(bytes) = self.movable_bytes(entry) else {
             return false;
         };
         self.hand.movable += bytes as u64;
@@ -316,7 +314,6 @@ impl Shard {
         let mut visit = |entry: Entry<'_>| {
             warnings.extend(tier.warning_about(db, entry));
             let is_awaited = || self.waiting.needs(DbIndex(db), entry.key());
-            let is_polled = || self.waiting.polls(DbIndex(db), entry.key());
             // Active expiry would fetch such a hash again. Where it does not run, the deletions may wait behind held writes.
             let expires_soon = || {
                 is_expiry_running
@@ -324,7 +321,7 @@ impl Shard {
                     && entry.has_due_fields(now)
                     && !self.hidden.hides(entry.key())
             };
-            if tier.meet(entry, &step, is_awaited, is_polled, || {
+            if tier.meet(entry, &step, is_awaited, || {
                 is_free(Key::new(entry.key(), self.seed))
             }) && !expires_soon()
             {
@@ -341,7 +338,15 @@ impl Shard {
             .iter()
             .map(|key| Key::new(key, self.seed))
             .filter(|key| is_free(*key));
-        let moved = keys.filter_map(|key| tier.offload(database, key)).sum();
+        let mut moved = 0;
+        for key in keys {
+            if self.waiting.needs(DbIndex(db), key.bytes())
+                && let Some(entry) = database.get(key)
+            {
+                self.waiting.set_alarm(DbIndex(db), entry, now);
+            }
+            moved += tier.offload(database, key).unwrap_or(0);
+        }
         for line in warnings {
             self.warn(|| line);
         }
