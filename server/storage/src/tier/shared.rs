@@ -146,14 +146,11 @@ impl SharedTier {
         }
     }
 
-    /// Bytes by which the values exceed their part of `max_size`, if they fill it. The last fifth is left to compaction.
+    /// Bytes of the files that keys still need.
     #[inline]
-    pub fn surplus(&self, max_size: u64) -> Option<u64> {
+    fn value_bytes(&self) -> u64 {
         let live = self.sums.live_bytes.load(Relaxed);
-        let values = live.saturating_sub(self.sums.kept_bytes.load(Relaxed));
-        values
-            .checked_sub(max_size / 5 * 4)
-            .filter(|_| max_size > 0)
+        live.saturating_sub(self.sums.kept_bytes.load(Relaxed))
     }
 
     /// The use of `max_size` bytes, and the trouble if there is one.
@@ -162,7 +159,8 @@ impl SharedTier {
         let [_, used, movable, _, failing, shrinking, .., kept] =
             self.sums.each().map(|sum| sum.load(Relaxed));
         let files = Fill::of(used, max_size);
-        let is_full = self.surplus(max_size).is_some()
+        // The last fifth is left to compaction.
+        let is_full = max_size > 0 && self.value_bytes() >= max_size / 5 * 4
             || files == Fill::Exceeded && shrinking == 0 && kept == 0;
         let trouble = match () {
             () if failing > 0 => Some(Trouble::Failing),
