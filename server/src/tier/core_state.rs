@@ -176,7 +176,10 @@ impl CoreTier {
         let is_paused = context.is_paused();
         let shard = context.engine.shard();
         let Some(tier) = &mut shard.tier else { return };
+        let is_overfull =
+            Fill::of(used, max_memory.saturating_add(max_memory / 8)) == Fill::Exceeded;
         let max_size = settings.tier.max_size.bytes(max_memory);
+        let max_size = process.storage.tier.size_limit(max_size, is_overfull);
         let (files, trouble) = process.storage.tier.judge(max_memory, max_size);
         // At the start, the cores with keys may have yet to publish their figures.
         let trouble =
@@ -194,7 +197,7 @@ impl CoreTier {
             is_stuck: is_failing || trouble == Some(Trouble::Full),
             refuses_promotions: is_failing
                 && !process.storage.loading.keeps_clients()
-                && Fill::of(used, max_memory.saturating_add(max_memory / 8)) == Fill::Exceeded,
+                && is_overfull,
             defers_reads: true,
             is_paused,
         };

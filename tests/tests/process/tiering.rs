@@ -687,6 +687,25 @@ fn reads_that_lock_do_not_load_a_tier_that_a_snapshot_fills() {
 
 #[test]
 #[ignore = "starts the server"]
+fn reads_that_lock_do_not_load_a_tier_above_a_lowered_limit() {
+    let server = Server::with_options(2, &options(&[]));
+    let client = &mut connect(&server);
+    let keys = 0..5 * KEYS;
+    assert_eq!(fill(client, keys.clone()).len() as u64, keys.end);
+    assert!(ask(client, "CONFIG SET tier-max-size 1mb").is_ok());
+    let replies = for_each(client, keys.clone(), |key| {
+        format!("EVAL return(redis.call('getrange',KEYS[1],0,15)) 1 {key}")
+    });
+    for (key, reply) in keys.zip(replies) {
+        assert_eq!(reply, Reply::Bulk(Some(format!("{key:016}").into())));
+    }
+    until("the loaded values leave", || {
+        count(client, "memory", "used_memory_data") < 2 * MEMORY
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
 fn idle_readers_of_streams_cause_no_evictions() {
     const STREAMS: u64 = 150;
     let server = Server::with_options(2, &options(&["--maxmemory-policy", "allkeys-lru"]));

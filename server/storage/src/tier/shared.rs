@@ -94,6 +94,8 @@ pub struct SharedTier {
     /// True if the kernel takes no reads from some core.
     pub reads_on_threads: AtomicBool,
     sums: Figures<AtomicU64>,
+    /// The size that the values have taken within an earlier or the present limit. See [`SharedTier::size_limit`].
+    granted_size: AtomicU64,
     offloads: AtomicBool,
     holds_writes: AtomicBool,
     /// Number of times that `holds_writes` has changed.
@@ -151,6 +153,35 @@ impl SharedTier {
     fn value_bytes(&self) -> u64 {
         let live = self.sums.live_bytes.load(Relaxed);
         live.saturating_sub(self.sums.kept_bytes.load(Relaxed))
+    }
+
+    /// The limit of the files in bytes, or 0 for none. It differs from `max_size` only after that was lowered.
+    ///
+    /// Files above their limit take nothing, so the values that commands load would pile up in memory. While memory is overfull, the
+    /// files therefore keep the room that these values have left. At other times they give up all room that becomes free.
+    #[inline]
+    pub fn size_limit(&self, max_size: u64, is_memory_overfull: bool) -> u64 {
+        let needed = self.value_bytes() / 4 * 5;
+        let before = self.granted_size.load(Relaxed);
+        let limit = match max_size {
+            0 => u64::MAX,
+            _ => max_size.max(before),
+        };
+        let mut granted = needed.min(limit);
+        if is_memory_overfull {
+            granted = granted.max(before);
+        }
+        if granted != before {
+            // If another core has been faster, its figure is as good.
+            _ = self
+                .granted_size
+                .compare_exchange(before, granted, Relaxed, Relaxed);
+        }
+        if is_memory_overfull && max_size > 0 {
+            limit
+        } else {
+            max_size
+        }
     }
 
     /// The use of `max_size` bytes, and the trouble if there is one.
@@ -212,5 +243,31 @@ impl SharedTier {
         let times = self.troubles.lock();
         let mut all = [Trouble::Failing, Trouble::Full, Trouble::KeysFillMemory].into_iter();
         all.find(|trouble| times[*trouble as usize].is_some_and(|(seen, _)| now.0 - seen.0 < SHOWN))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_above_a_lowered_limit_take_back_only_what_overfills_memory() {
+        for first_limit in [0, 5000] {
+            let tier = SharedTier::default();
+            let is_full = |values: u64, max_size: u64, is_memory_overfull: bool| {
+                tier.sums.live_bytes.store(values, Relaxed);
+                let limit = tier.size_limit(max_size, is_memory_overfull);
+                tier.judge(0, limit).1 == Some(Trouble::Full)
+            };
+            assert!(!is_full(1000, first_limit, false));
+            assert!(is_full(1000, 100, true), "the files don't grow");
+            assert!(is_full(800, 100, false), "memory has room");
+            assert!(!is_full(40, 100, true));
+            assert!(!is_full(760, 100, true), "loaded values return");
+            assert!(is_full(900, 100, true));
+            assert!(is_full(800, 100, true), "an overshoot grants nothing");
+            assert!(!is_full(40, 100, false));
+            assert!(is_full(80, 100, true), "the new limit holds for good");
+        }
     }
 }
