@@ -49,6 +49,12 @@ enum ReplyPlace {
         /// True if the client has turned replies off (CLIENT REPLY OFF).
         muted: bool,
     },
+    /// As `Waiting`, but the reply will stay here, see [`Pipeline::withhold`].
+    Withheld {
+        command: CommandId,
+        muted: bool,
+        cause: CommandId,
+    },
     /// A range of `early`. An empty one starts at 0, as it could outlive the bytes before it.
     Here { start: u32, len: u16 },
 }
@@ -161,8 +167,54 @@ impl Pipeline {
     #[inline]
     pub fn command(&self, place: u32) -> Option<CommandId> {
         match self.places.get(place.wrapping_sub(self.first) as usize) {
-            Some(ReplyPlace::Waiting { command, .. }) => Some(*command),
+            Some(ReplyPlace::Waiting { command, .. } | ReplyPlace::Withheld { command, .. }) => {
+                Some(*command)
+            }
             _ => None,
+        }
+    }
+
+    /// Keeps the coming reply of `place` until the place is answered a second time. In between it counts as a muted call of `cause`.
+    /// Returns false if the place is answered or withheld already.
+    ///
+    /// Invariant: the reply comes by [`Pipeline::answer`].
+    pub fn withhold(&mut self, place: u32, cause: CommandId) -> bool {
+        let index = place.wrapping_sub(self.first) as usize;
+        let Some(&ReplyPlace::Waiting { command, muted }) = self.places.get(index) else {
+            return false;
+        };
+        self.places[index] = ReplyPlace::Withheld {
+            command,
+            muted,
+            cause,
+        };
+        true
+    }
+
+    /// True from [`Pipeline::withhold`] until the first answer for `place`.
+    pub fn awaits_withheld(&self, place: u32) -> bool {
+        let index = place.wrapping_sub(self.first) as usize;
+        matches!(self.places.get(index), Some(ReplyPlace::Withheld { .. }))
+    }
+
+    #[cold]
+    fn keep_withheld(&mut self, place: u32, reply: Cow<'_, [u8]>) {
+        let index = place.wrapping_sub(self.first) as usize;
+        let Some(&ReplyPlace::Withheld { muted, cause, .. }) = self.places.get(index) else {
+            debug_assert!(false, "a place is answered once");
+            return;
+        };
+        self.places[index] = ReplyPlace::Waiting {
+            command: cause,
+            muted: true,
+        };
+        if !muted {
+            self.held += reply.len();
+            self.set_aside(
+                place,
+                place.wrapping_add(1),
+                Aside::Bytes(reply.into_owned()),
+            );
         }
     }
 
@@ -238,8 +290,7 @@ impl Pipeline {
     pub fn answer(&mut self, place: u32, reply: Cow<'_, [u8]>, out: &mut Outgoing) {
         let index = place.wrapping_sub(self.first) as usize;
         let Some(&ReplyPlace::Waiting { muted, .. }) = self.places.get(index) else {
-            debug_assert!(false, "a place is answered once");
-            return;
+            return self.keep_withheld(place, reply);
         };
         if index > self.sent as usize {
             self.places[index] = if muted {
@@ -480,6 +531,29 @@ mod tests {
         pipeline.answer(one, b"1".into(), &mut out);
         assert_eq!(out.tail, b"ab1c2d");
         assert!(pipeline.is_idle() && pipeline.held() == 0);
+    }
+
+    #[test]
+    fn a_withheld_reply_leaves_with_the_second_answer() {
+        let exec = CommandId::from_index(1);
+        let flush = CommandId::from_index(2);
+        for (muted, expected) in [(false, "1p2"), (true, "p2")] {
+            let mut pipeline = Pipeline::default();
+            let mut out = Outgoing::default();
+            let place = pipeline.wait(exec, muted);
+            pipeline.send_before(pipeline.next_place(), b"p", &mut out);
+            pipeline.answer_now(b"2".into(), &mut out);
+            assert!(pipeline.withhold(place, flush));
+            assert!(!pipeline.withhold(place, flush));
+            assert!(pipeline.awaits_withheld(place));
+            assert_eq!(pipeline.command(place), Some(exec));
+            pipeline.answer(place, b"1".into(), &mut out);
+            assert!(out.tail.is_empty() && !pipeline.awaits_withheld(place));
+            assert_eq!(pipeline.command(place), Some(flush));
+            pipeline.answer(place, b"".into(), &mut out);
+            assert_eq!(out.tail, expected.as_bytes());
+            assert!(pipeline.is_idle());
+        }
     }
 
     #[test]

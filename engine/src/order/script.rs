@@ -32,6 +32,7 @@ use super::undo::{Uncommitted, meets_other_databases};
 use crate::command::args::Args;
 use crate::command::execute::{execute, key_positions};
 use crate::command::flags::Flags;
+use crate::command::id::Known;
 use crate::command::spec::{self, Command, Run};
 use crate::command::table::{CommandId, table};
 use crate::effect::log_form;
@@ -248,6 +249,8 @@ impl<'a> ScriptShard<'a> {
         };
         match plan {
             Plan::One(shard) if shard == me => self.run_here(row, db, caller, args, out),
+            // The client's core has to see this call, as the script's reply then waits for a snapshot.
+            Plan::Everywhere if row.is(Known::FlushAll) => Called::Elsewhere,
             Plan::Everywhere if (me, shards) == (ShardId(0), 1) && self.may_touch(row, args) => {
                 if !self.keep_former(row, db, args) {
                     return Called::Elsewhere;

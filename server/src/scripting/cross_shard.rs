@@ -21,7 +21,9 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::shutdown::end_under_all_locks;
 use crate::sessions::Connection;
+use crate::snapshot::flush::hold_reply_of_nested_flush;
 use engine::command::args::{Args, OwnedArgs};
+use engine::command::id::Known;
 use engine::command::listing::is_script;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
@@ -564,6 +566,9 @@ fn run_units(
         if !core.context.engine.covers(exclusive, called.command, &args) {
             core.scripting.suspend(exclusive, run, command, waits);
             return core.context.engine.give_up(exclusive);
+        }
+        if called.command.is(Known::FlushAll) {
+            hold_reply_of_nested_flush(core, run.client, called.command);
         }
         if !matches!(table().row(called.command).run, Run::Session(_)) {
             let queued = Queued {

@@ -73,9 +73,6 @@ impl ServerCore {
         {
             return stop_command(&mut self.context, connection, id, args, muted, stop);
         }
-        if matches!(row.run, Run::EveryShard { .. }) && id.is(Known::FlushAll) {
-            hold_reply_of_flush(self, connection, id);
-        }
         match row.run {
             Run::Session(_) => self.run_session(connection, id, args, muted),
             _ => self.run_on_shards(connection, prepared, args, muted),
@@ -198,6 +195,9 @@ impl ServerCore {
         let place = connection
             .pipeline
             .travel(self.context.clock.logical, id, muted);
+        if id.is(Known::FlushAll) {
+            hold_reply_of_flush(self, connection, request.client, id);
+        }
         match submitted {
             Submitted::Waiting(waiter) => {
                 self.sessions

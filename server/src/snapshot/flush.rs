@@ -1,5 +1,5 @@
 //! Snapshots after FLUSHALL: an earlier one is cancelled, as its data is outdated. With save points (`save`) a new one replaces
-//! the last file, and the reply waits for it.
+//! the last file, and the reply waits for it. So does the reply of an EXEC or script that has called FLUSHALL.
 
 use super::core_state::CoreSnapshots;
 use super::save::{begin_save, claim_snapshot};
@@ -12,7 +12,7 @@ use engine::order::block::Client;
 use runtime::net::ConnId;
 use storage::snapshot::job::{Job, Purpose};
 
-/// A muted place in a client's pipeline just before its FLUSHALL. It holds back the later replies until it is answered.
+/// The withheld place of a FLUSHALL, or of its EXEC or script, in a client's pipeline.
 #[derive(Clone, Copy)]
 struct Fence {
     core: ShardId,
@@ -24,8 +24,7 @@ impl Fence {
         let connection = context
             .connections
             .get(ConnId::from_bits(self.client.connection));
-        let place = self.client.place.wrapping_add(1);
-        connection.is_none_or(|connection| connection.pipeline.command(place).is_none())
+        connection.is_none_or(|connection| !connection.pipeline.awaits_withheld(self.client.place))
     }
 
     /// On core 0, after the FLUSHALL has run.
@@ -48,7 +47,7 @@ impl Fence {
 /// The replies to FLUSHALL that wait for a snapshot.
 #[derive(Default)]
 pub(super) struct FlushReplies {
-    /// Fences of this core's clients whose FLUSHALL is still running.
+    /// Fences of this core's clients whose command is still running.
     flushing: Vec<Fence>,
     /// On core 0: those whose snapshot has not begun.
     queued: Vec<Fence>,
@@ -77,24 +76,36 @@ impl FlushReplies {
     }
 }
 
-/// Lets the reply to the FLUSHALL that runs next wait for its snapshot, as a kill would bring the keys back until then.
+/// Lets the reply to `client` wait for the snapshot after its FLUSHALL, as a kill would bring the keys back until then.
 #[cold]
 pub(crate) fn hold_reply_of_flush(
     core: &mut ServerCore,
     connection: &mut Connection,
-    id: CommandId,
+    client: Client,
+    flush: CommandId,
 ) {
     let settings = &core.context.settings;
     // With an AOF no start reads the snapshot, and during DEBUG PAUSE-CRON none is written.
     if settings.snapshot.save.0.is_empty() || settings.append_only.appendonly || core.cron.paused {
         return;
     }
-    let fence = Fence {
-        core: core.context.me(),
-        client: connection.next_client(),
-    };
-    connection.pipeline.wait(id, true);
-    core.snapshot.flush_replies.flushing.push(fence);
+    if connection.pipeline.withhold(client.place, flush) {
+        let fence = Fence {
+            core: core.context.me(),
+            client,
+        };
+        core.snapshot.flush_replies.flushing.push(fence);
+    }
+}
+
+/// As [`hold_reply_of_flush`], within an EXEC or script. Its client may have left, or be a primary or an AOF.
+#[cold]
+pub(crate) fn hold_reply_of_nested_flush(core: &mut ServerCore, client: Client, flush: CommandId) {
+    let conn = ConnId::from_bits(client.connection);
+    if let Some(mut connection) = core.context.connections.take(conn) {
+        hold_reply_of_flush(core, &mut connection, client, flush);
+        core.context.connections.put(connection);
+    }
 }
 
 impl CoreSnapshots {

@@ -501,3 +501,39 @@ fn a_move_that_waits_for_a_snapshot_stops_no_other_client() {
         }
     }
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn flushed_keys_stay_away_after_a_kill() {
+    const SCRIPT: &str = "EVAL redis.call('flushall');redis.call('set','new',1) 0";
+    let flushes: [&[&str]; 6] = [
+        &["FLUSHALL", "SET new 1"],
+        &["MULTI", "FLUSHALL", "FLUSHALL", "SET new 1", "EXEC"],
+        &["MULTI", "FLUSHALL", "SET new 1", "INFO", "EXEC"],
+        &[SCRIPT],
+        &["MULTI", SCRIPT, "EXEC"],
+        &["MULTI", SCRIPT, "INFO", "EXEC"],
+    ];
+    for shards in [1, 4] {
+        let (mut server, mut client) = ready(Server::spread(shards));
+        for commands in flushes {
+            // The new key makes the snapshot slow, so that a kill after an early reply would precede its end.
+            for command in ["SET old 1", "SAVE", "CONFIG SET rdb-key-save-delay 50000"] {
+                assert!(ask(&mut client, command).is_ok(), "{command}");
+            }
+            ok(&mut client, &[b"CONFIG", b"SET", b"save", b"3600 1"]);
+            for command in commands {
+                client.queue(command);
+            }
+            client.flush().expect("the commands are answered");
+            server.kill();
+            server.restart();
+            (server, client) = ready(server);
+            assert_eq!(
+                ask(&mut client, "EXISTS old"),
+                Reply::Integer(0),
+                "{commands:?}"
+            );
+        }
+    }
+}

@@ -13,6 +13,7 @@ use crate::sessions::dispatch::end_caching;
 use crate::sessions::turns::end_administration;
 use crate::sessions::users::admit_queued;
 use crate::sessions::{Connection, Hold};
+use crate::snapshot::flush::hold_reply_of_nested_flush;
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::command::id::Known;
@@ -39,6 +40,9 @@ impl ServerCore {
         for piece in &pieces {
             if let ExecReply::Reply(command, reply) = piece {
                 self.context.statistics.ran(*command, reply);
+                if command.is(Known::FlushAll) {
+                    hold_reply_of_nested_flush(self, client, *command);
+                }
             }
         }
         if self
