@@ -5,9 +5,11 @@
 
 use super::core_state::CoreSnapshots;
 use crate::core::context::CoreContext;
+use crate::sessions::database_number::database_number;
 use crate::sessions::gates::{Candidate, Stop};
 use crate::sessions::{Connection, Hold};
 use engine::command::flags::Acl;
+use engine::command::id::Known;
 use engine::command::spec::Command;
 use engine::command::table::table;
 use engine::command::value_use::takes_elsewhere;
@@ -15,22 +17,29 @@ use engine::keyspace::key::Key;
 use engine::order::ShardId;
 use engine::shard::{DbIndex, Shard};
 use runtime::net::ConnId;
+use std::collections::BTreeMap;
 
 /// The wait of a held client. It visits the cores of its keys, one after the other.
 pub(super) struct HeldMove {
     home: ShardId,
     conn: ConnId,
-    db: DbIndex,
     /// The keys that may be unsaved. The last one is next.
-    keys: Vec<Box<[u8]>>,
+    keys: Vec<MovedKey>,
+}
+
+struct MovedKey {
+    /// Its database before the command or transaction runs.
+    db: DbIndex,
+    name: Box<[u8]>,
 }
 
 impl HeldMove {
     /// True if the next key is on this shard, and unsaved.
     fn waits_at(&self, shard: &Shard) -> bool {
         self.keys.last().is_some_and(|key| {
-            let database = shard.database(self.db);
-            shard.owned_slots().holds(key) && database.owes_to_walk(Key::new(key, shard.seed()))
+            let database = shard.database(key.db);
+            shard.owned_slots().holds(&key.name)
+                && database.owes_to_walk(Key::new(&key.name, shard.seed()))
         })
     }
 
@@ -39,7 +48,7 @@ impl HeldMove {
         while self
             .keys
             .last()
-            .is_some_and(|key| shard.owned_slots().holds(key))
+            .is_some_and(|key| shard.owned_slots().holds(&key.name))
             && !self.waits_at(shard)
         {
             self.keys.pop();
@@ -65,11 +74,11 @@ impl CoreSnapshots {
         };
         if held.waits_at(context.engine.shard_ref()) {
             let shard = context.engine.shard();
-            let key = Key::new(key, shard.seed());
-            shard.database_mut(held.db).prioritize_in_walk(key);
+            let hashed = Key::new(&key.name, shard.seed());
+            shard.database_mut(key.db).prioritize_in_walk(hashed);
             self.held_moves.push(held);
         } else {
-            let holder = context.engine.placement().of_key(key);
+            let holder = context.engine.placement().of_key(&key.name);
             context.tell_one(holder, move |core| {
                 core.snapshot.continue_move(&mut core.context, held)
             });
@@ -109,19 +118,12 @@ pub(crate) fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     {
         return Ok(());
     }
-    let mut keys: Vec<Box<[u8]>> = Vec::new();
-    candidate.for_each(|command, args| {
-        let row = table().row(command);
-        for spec in row.keys.iter().filter(|spec| takes_elsewhere(row, spec)) {
-            spec.each(args, &mut |at| keys.push(args.at(at).into()));
-        }
-    });
+    let mut keys = moved_keys(candidate);
     let context = &mut candidate.core.context;
-    keys.sort_by_cached_key(|key| context.engine.placement().of_key(key));
+    keys.sort_by_cached_key(|key| context.engine.placement().of_key(&key.name));
     let mut held = HeldMove {
         home: context.me(),
         conn: candidate.connection.conn,
-        db: candidate.connection.db,
         keys,
     };
     held.skip_saved(context.engine.shard_ref());
@@ -130,4 +132,35 @@ pub(crate) fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     }
     candidate.core.snapshot.continue_move(context, held);
     Err(Stop::Hold(Hold::Snapshot))
+}
+
+/// The keys whose values a command or transaction may move.
+fn moved_keys(candidate: &Candidate<'_>) -> Vec<MovedKey> {
+    let databases = candidate.core.context.engine.shard_ref().limits.databases;
+    let mut selected = candidate.connection.db;
+    // For each number that SWAPDB has named so far, the database whose keys it stands for by then.
+    let mut swapped: BTreeMap<u32, DbIndex> = BTreeMap::new();
+    let mut keys = Vec::new();
+    candidate.for_each(|command, args| {
+        let row = table().row(command);
+        let number_at = |at: usize| database_number(args.at(at), databases);
+        let original = |db: DbIndex| swapped.get(&db.0).copied().unwrap_or(db);
+        for spec in row.keys.iter().filter(|spec| takes_elsewhere(row, spec)) {
+            spec.each(args, &mut |at| {
+                keys.push(MovedKey {
+                    db: original(selected),
+                    name: args.at(at).into(),
+                });
+            });
+        }
+        if row.is(Known::Select) {
+            selected = number_at(1).unwrap_or(selected);
+        } else if row.is(Known::SwapDb)
+            && let (Ok(one), Ok(other)) = (number_at(1), number_at(2))
+        {
+            let exchanged = [(one.0, original(other)), (other.0, original(one))];
+            swapped.extend(exchanged);
+        }
+    });
+    keys
 }

@@ -466,10 +466,12 @@ fn a_compressed_snapshot_becomes_a_plain_base() {
 #[ignore = "starts processes"]
 fn a_move_that_waits_for_a_snapshot_stops_no_other_client() {
     let members = Vec::from_iter((0..10_000).map(|number| format!("m{number}"))).join(" ");
-    let moves: [&[&str]; 3] = [
+    let moves: [&[&str]; 5] = [
         &["RENAME a c"],
         &["MOVE a 1"],
         &["MULTI", "RENAME a c", "RENAME b d", "EXEC"],
+        &["SELECT 2", "MULTI", "SELECT 0", "RENAME a c", "EXEC"],
+        &["SELECT 2", "MULTI", "SWAPDB 0 2", "RENAME a c", "EXEC"],
     ];
     for shards in [1, 4] {
         let server = Server::with_options(shards, &["--enable-debug-command", "yes"]);
