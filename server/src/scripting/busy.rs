@@ -2,6 +2,10 @@
 //!
 //! A slow script has an entry in a shared list, and updates it whenever it is suspended. Any core can ask there for its
 //! termination.
+//!
+//! Scripts that share cores count only their own time, so many runaways would take many times the threshold to become slow. A script
+//! is **overdue** if it began longer ago than the threshold. Of the overdue scripts on several shards only one goes on, which has the
+//! **precedence**. Once any script is slow, clients get BUSY anyway: then all overdue scripts go on, and are slow, too.
 
 use engine::command::args::OwnedArgs;
 use engine::order::Irreversible;
@@ -108,6 +112,8 @@ pub struct Busy {
     count: AtomicUsize,
     /// True if the process ends, and waits for the locks of all keys.
     is_ending: AtomicBool,
+    /// True while an overdue script has the precedence.
+    is_precedence_taken: AtomicBool,
 }
 
 impl Busy {
@@ -142,6 +148,21 @@ impl Busy {
     /// True if suspended scripts must not continue, as the process ends while one is slow. None of their writes is logged.
     pub fn is_abandoned(&self) -> bool {
         self.is_ending.load(Ordering::Acquire) && self.origin().is_some()
+    }
+
+    /// Returns false if another script has the precedence.
+    pub(super) fn take_precedence(&self) -> bool {
+        !self.is_precedence_taken.swap(true, Ordering::Relaxed)
+    }
+
+    /// For the end of the script that has the precedence.
+    pub(super) fn release_precedence(&self) {
+        self.is_precedence_taken.store(false, Ordering::Relaxed);
+    }
+
+    /// True while overdue scripts without the precedence have to wait.
+    pub(super) fn defers_overdue(&self) -> bool {
+        self.is_precedence_taken.load(Ordering::Relaxed) && self.origin().is_none()
     }
 
     /// Publishes that a script is slow, until [`Busy::remove`].

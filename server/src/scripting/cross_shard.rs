@@ -36,7 +36,7 @@ use engine::resp::reply::ReplyWriter;
 use engine::resp::reply_bound::ReplyBound;
 use engine::shard::context::Caller;
 use engine::shard::waiting::Descriptor;
-use engine::time::UnixMillis;
+use engine::time::{SteadyMillis, UnixMillis};
 use lua::Pause;
 use runtime::clock::Instant;
 use runtime::net::ConnId;
@@ -174,6 +174,8 @@ pub(crate) struct CrossShardRuns {
     unbegun: VecDeque<Exclusive>,
     /// The scripts with declared keys that are suspended, with the bytes of their machines.
     begun: Vec<Begun>,
+    /// Entries of `next` that wait for another [overdue script](super::busy). They are all in `begun`.
+    deferred: Vec<(Exclusive, Vec<ExecReply>)>,
 }
 
 struct Begun {
@@ -189,6 +191,15 @@ impl CrossShardRuns {
 
     fn has_next(&self) -> bool {
         !self.next.is_empty() || !self.unbegun.is_empty() && self.has_free_machine()
+    }
+
+    fn may_resume_deferred(&self, context: &CoreContext) -> bool {
+        !self.deferred.is_empty() && !context.process.scripting.busy.defers_overdue()
+    }
+
+    /// Time of the next look at deferred scripts. The script that they wait for may be on another core, and wakes nobody.
+    pub(super) fn next_look(&self, context: &CoreContext) -> Option<SteadyMillis> {
+        (!self.deferred.is_empty()).then_some(SteadyMillis(context.steady.0 + 1))
     }
 
     /// The next run that can continue, with the replies of its commands.
@@ -435,7 +446,8 @@ impl CoreScripts {
         if run.is_undoable {
             let work = context.engine.take_work_under(exclusive) as f64;
             let nanos = work * context.process.instance.rate.nanos_per_unit();
-            let scripts = self.cross_shard.begun.len() as u32 + 1;
+            let runs = &self.cross_shard;
+            let scripts = runs.begun.len().saturating_sub(runs.deferred.len()) as u32 + 1;
             waits.end_wait(Duration::from_nanos(nanos as u64), scripts);
         }
         let scripting = self.pool.clone();
@@ -449,9 +461,22 @@ impl CoreScripts {
         }
     }
 
+    /// Returns false if this run has to wait for another [overdue script](super::busy).
+    fn claim_turn(&mut self, exclusive: Exclusive) -> bool {
+        if let Some(run) = self.cross_shard.open.get_mut(&exclusive)
+            && run.is_undoable
+            && let State::Script(_, waits) = &mut run.state
+        {
+            return self.pool.borrow().claim_turn(waits);
+        }
+        true
+    }
+
     /// True if a script waits for its next time slice.
     pub(super) fn has_waiting_script(&self, context: &CoreContext) -> bool {
-        context.engine.has_paused() || self.cross_shard.has_next()
+        context.engine.has_paused()
+            || self.cross_shard.has_next()
+            || self.cross_shard.may_resume_deferred(context)
     }
 }
 
@@ -462,6 +487,13 @@ pub(crate) fn resume_cross_shard_runs(core: &mut ServerCore, borrowed: &mut dyn 
     }
     let end = Instant::now() + TURN;
     while let Some((exclusive, pieces)) = core.scripting.cross_shard.pop_next() {
+        if !core.scripting.claim_turn(exclusive) {
+            core.scripting
+                .cross_shard
+                .deferred
+                .push((exclusive, pieces));
+            continue;
+        }
         resume_cross_shard_run(core, exclusive, pieces, borrowed);
         if Instant::now() >= end {
             return;
@@ -742,6 +774,10 @@ pub(super) fn resume_scripts(core: &mut ServerCore) {
             core.context.engine.postpone_paused();
         }
         core.context.engine.go_on_paused(core.context.now);
+    }
+    let runs = &mut core.scripting.cross_shard;
+    if runs.may_resume_deferred(&core.context) {
+        runs.next.extend(runs.deferred.drain(..));
     }
     resume_cross_shard_runs(core, &mut NoShards);
     if core.context.process.scripting.busy.origin().is_some() {

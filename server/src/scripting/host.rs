@@ -88,6 +88,8 @@ pub(super) struct RunContext {
     pub held_bytes: usize,
     /// Its entry among the slow scripts.
     pub slow: Option<SlowId>,
+    /// True if other [overdue scripts](super::busy) wait for it.
+    pub has_precedence: bool,
     /// Time since 1970 that TIME has returned. It stays the same until the script ends or is slow.
     pub time: Option<Duration>,
     /// Records which arguments the script uses as keys; None if that is not needed.

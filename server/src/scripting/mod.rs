@@ -70,6 +70,7 @@ pub(crate) const MODULE: Module = Module {
         core.take_finished();
     },
     has_work: |core| core.scripting.has_waiting_script(&core.context),
+    deadline: |core| core.scripting.cross_shard.next_look(&core.context),
     // SCRIPT FLUSH does not reach a parked core.
     park: |core, _| core.scripting.pool.borrow_mut().forget_machines(),
     reassigned: |core| {

@@ -265,6 +265,13 @@ impl Pool {
             .unwrap_or_else(|error| Step::Ended(error_reply(&error)))
     }
 
+    /// See [`RunContext::claim_turn`].
+    pub(super) fn claim_turn(&self, waits: &mut SuspendedScript) -> bool {
+        waits
+            .context
+            .claim_turn(&self.time_limits, &self.process.scripting.busy)
+    }
+
     /// Resumes a suspended script, with the reply of its command if it waited for one.
     pub fn go_on(
         &mut self,
@@ -355,6 +362,9 @@ impl Pool {
     fn forget_slow(&self, context: &RunContext) {
         if let Some(id) = context.slow {
             self.process.scripting.busy.remove(id);
+        }
+        if context.has_precedence {
+            self.process.scripting.busy.release_precedence();
         }
     }
 
@@ -448,6 +458,7 @@ impl Pool {
             has_time_limit: self.settings.scripting.time_limit > 0,
             held_bytes: 0,
             slow: None,
+            has_precedence: false,
             time: exec.map(|_| frozen_time(script_shard.now())),
             key_recorder: (learns || sampled_runs > 0)
                 .then(|| KeyRecorder::of(&OwnedArgs::copy(&words))),
@@ -475,7 +486,8 @@ impl Pool {
     }
 
     fn first_slice(&self, script_shard: &ScriptShard<'_>) -> Option<Duration> {
-        if !script_shard.delays_other_cores() {
+        // The KILL of a slow script would wait for the long first slices of all scripts that were admitted with it.
+        if !script_shard.delays_other_cores() && self.process.scripting.busy.origin().is_none() {
             self.time_limits.first
         } else if runtime::clock::is_simulated() {
             Some(SIMULATED_FIRST_SLICE)

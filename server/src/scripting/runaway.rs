@@ -80,6 +80,22 @@ impl RunContext {
         self.end_pause(|pause| work.max((pause / scripts).min(MAX_HOP)));
     }
 
+    /// True if it had begun longer ago than `busy-reply-threshold` when it was last suspended.
+    fn is_overdue(&self, limits: &TimeLimits) -> bool {
+        limits
+            .busy
+            .is_some_and(|limit| self.suspended.saturating_sub(self.began) >= limit)
+    }
+
+    /// Returns false if it has to wait for another [overdue script](super::busy).
+    pub(super) fn claim_turn(&mut self, limits: &TimeLimits, busy: &Busy) -> bool {
+        if !self.is_overdue(limits) || self.has_precedence || busy.origin().is_some() {
+            return true;
+        }
+        self.has_precedence = busy.take_precedence();
+        self.has_precedence
+    }
+
     /// Publishes a script that has just been suspended, if it is slow. Returns the reason to end it now.
     pub(super) fn supervise(
         &mut self,
@@ -98,7 +114,8 @@ impl RunContext {
         self.suspended = uptime();
         let elapsed = self.suspended.saturating_sub(self.began + self.delay);
         let is_past = |limit: Option<Duration>| limit.is_some_and(|limit| elapsed >= limit);
-        if !is_past(limits.first) {
+        let is_slow = is_past(limits.busy) || self.is_overdue(limits) && busy.origin().is_some();
+        if !is_slow && !is_past(limits.first) {
             return None;
         }
         if is_past(limits.end) && !self.caller.applies() && self.irreversible().is_none() {
@@ -111,7 +128,7 @@ impl RunContext {
         {
             return Some(Ending::MemoryLimit);
         }
-        if self.slow.is_none() && is_past(limits.busy) {
+        if self.slow.is_none() && is_slow {
             let script = self.describe(sha);
             self.slow = Some(busy.add(script.clone(), self.command.clone()));
             // Only now does the advice work.

@@ -1,7 +1,7 @@
 //! The times of scripts whose commands have to wait for another core.
 
 use config::Settings;
-use darter_tests::hand_driven::HandDriven;
+use darter_tests::hand_driven::{ClientId, HandDriven};
 
 const WRITES: &str = "for i = 1, 8 do redis.call('mset', 'a', i, 'b', i, 'c', i, 'd', i) end";
 
@@ -44,4 +44,49 @@ fn time_stands_still_for_the_scripts_of_a_transaction() {
     let lines = format!("MULTI\r\nEVAL \"{WRITES}\" 0\r\nEVAL \"{lifetime}\" 0\r\nEXEC");
     let replies = ask_slowly(0, &lines);
     assert!(replies.ends_with(":9000\r\n"), "{replies}");
+}
+
+/// Lets 16 clients of the first core each read their own keys in a loop with this head, at one hop in a millisecond, for four times
+/// `busy-reply-threshold`. Returns the server, whose second core still hangs, a further client, and the 16.
+fn run_side_by_side(head: &str) -> (HandDriven, ClientId, Vec<ClientId>) {
+    let mut server = HandDriven::new(2, Settings::default());
+    let operator = server.connect();
+    server.ask(operator, "CONFIG SET busy-reply-threshold 20");
+    let mut clients: Vec<ClientId> = (0..32).map(|_| server.connect()).collect();
+    clients.retain(|client| server.core_of(*client) == 0);
+    server.hang(Some(1));
+    let script = format!("{head} do redis.call('mget', unpack(KEYS)) end return 1");
+    for (number, client) in clients.iter().enumerate() {
+        let line = format!("EVAL \"{script}\" 2 {{a}}{number} {{b}}{number}\r\n");
+        server.send(*client, line.as_bytes());
+    }
+    for _ in 0..80 {
+        server.pass(1);
+        server.allow_one_tick(1);
+    }
+    (server, operator, clients)
+}
+
+#[test]
+fn many_runaways_can_soon_be_killed() {
+    let (mut server, operator, clients) = run_side_by_side("while true");
+    for _ in &clients {
+        assert_eq!(server.ask(operator, "SCRIPT KILL"), "+OK\r\n");
+    }
+    server.hang(None);
+    server.settle();
+    for client in clients {
+        let reply = server.take_text(client);
+        assert!(reply.contains("killed by user"), "{reply}");
+    }
+}
+
+#[test]
+fn overdue_scripts_that_are_not_slow_all_end() {
+    let (mut server, _, clients) = run_side_by_side("for i = 1, 28");
+    server.hang(None);
+    server.settle();
+    for client in clients {
+        assert_eq!(server.take_text(client), ":1\r\n");
+    }
 }
