@@ -46,6 +46,8 @@ class Harm(ImportTest):
         source = self.cluster.server(REDIS8, ["--maxmemory-policy", "volatile-lru", "--latency-tracking", "no", "--rdbcompression", "no"])
         source.ask("EVAL", "for i = 1, 500 do redis.call('SETEX', i, 9999, string.rep('c', 10000)) end", 0)
         source.ask("EVAL", f"local long = string.rep('l', 100000) {creation}", 0)
+        # The garbage of these scripts would become further room.
+        source.ask("SCRIPT", "FLUSH", "SYNC")
         source.ask("CONFIG", "SET", "maxmemory", figure(source, "used_memory") + 1_500_000)
         return source
 
@@ -81,6 +83,19 @@ class Harm(ImportTest):
                     self.assertIn('maxmemory: 1 key, "large"', text)
                     source.ask("CONFIG", "SET", "repl-backlog-size", "4mb")
                     self.assertIn("a snapshot after all", self.assert_harmless(source, 0, "backup", source.folder / "backups", "--from", source.address))
+
+    def test_a_huge_element_among_small_ones_is_not_read(self) -> None:
+        for words in ("'RPUSH', 'large'", "'SADD', 'large'", "'ZADD', 'large', i", "'XADD', 'large', '*', 'f'", "'ARSET', 'large', i"):
+            for position in (1, 300):
+                with self.subTest(words=words, position=position):
+                    source = self.nearly_full_cache(f"for i = 1, 600 do redis.call({words}, i == {position} and string.rep(long, 60) or i) end")
+                    text = self.assert_harmless(source, 3, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+                    self.assertIn('maxmemory: 1 key, "large"', text)
+
+    def test_a_user_without_scripts_reads_a_value_that_exceeds_the_room(self) -> None:
+        source = self.nearly_full_cache("for i = 1, 60 do redis.call('RPUSH', 'large', long) end")
+        source.ask("ACL", "SETUSER", "default", "-eval_ro")
+        self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
 
     def test_pending_entries_are_not_taken_for_a_large_element(self) -> None:
         source = self.nearly_full_cache(

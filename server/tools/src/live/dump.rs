@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 const ELEMENT_BYTES: u64 = 256;
 /// Number of elements that MEMORY USAGE looks at. Its default of 5 overlooks one large field among small ones. A value with more
 /// elements is large in any case, so all others are weighed exactly, and none holds up the server for long.
-const SAMPLES: &[u8] = b"100000";
+pub(super) const SAMPLES: u64 = 100_000;
 /// Number of times that a changing value is read in pieces before one DUMP reads it whole.
 const ATTEMPTS_IN_PIECES: usize = 3;
 /// Number of times that a key is read before a backup gives up on getting all its parts from one moment.
@@ -138,9 +138,16 @@ pub(crate) fn types(side: &mut Side, keys: &[Key]) -> Result<Vec<Vec<u8>>> {
 pub(super) fn sizes(side: &mut Side, keys: &[Key]) -> Result<Vec<u64>> {
     let mut units = vec![1; keys.len()];
     if side.features.has_memory_usage {
+        let samples = SAMPLES.to_string();
         let word_count = if side.features.has_samples { 5 } else { 3 };
         for key in keys {
-            let words: [&[u8]; 5] = [b"MEMORY", b"USAGE", &key.name, b"SAMPLES", SAMPLES];
+            let words: [&[u8]; 5] = [
+                b"MEMORY",
+                b"USAGE",
+                &key.name,
+                b"SAMPLES",
+                samples.as_bytes(),
+            ];
             side.send(key, &words[..word_count]);
         }
     } else {

@@ -29,6 +29,9 @@ const MAX_MEMORY_FACTOR: usize = 4;
 const MAX_OVERHEAD_BYTES: usize = 256;
 /// MEMORY USAGE reports at most this for a group, a consumer or a pending entry. Redis 7 overrates the nodes of their trees.
 const MAX_GROUP_ITEM_BYTES: u64 = 2048;
+/// The default of `proto-max-bulk-len`.
+const MAX_ELEMENT_BYTES: u64 = 512 << 20;
+const MEASURE_SCRIPT: &[u8] = include_bytes!("measure.lua");
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -57,6 +60,8 @@ pub(crate) struct Pieces<'k> {
     unread_bytes: u64,
     /// The memory that is left for them even if the server has stored all others wastefully.
     min_unread_bytes: u64,
+    /// Pieces are measured before they are read while the server has less room than this many bytes. 0 for never.
+    measures_below: u64,
     pub(crate) stream: Option<StreamHead>,
     /// Start of the next piece: an index, a cursor or an ID. None at the end.
     position: Option<String>,
@@ -208,6 +213,26 @@ fn longest_field_bytes(side: &mut Side, key: &Key) -> Result<u64> {
     Ok(longest)
 }
 
+/// The bytes of the strings in a reply.
+struct ReplySize {
+    total: u64,
+    longest: u64,
+}
+
+/// Measures the reply to a command with a script, as no command tells the size of an element. A server evicts only between commands,
+/// and by then the script has freed its copy. None if that fails: Redis 6 lacks `EVAL_RO`, and a user may lack the permission.
+fn measure(side: &mut Side, key: &Key, request: &[&[u8]]) -> Result<Option<ReplySize>> {
+    let mut words: Vec<&[u8]> = vec![b"EVAL_RO", MEASURE_SCRIPT, b"1", &key.name];
+    words.extend_from_slice(request);
+    Ok(match fixed::<2>(side.ask(key, &words)?) {
+        Ok([Value::Integer(total), Value::Integer(longest)]) => Some(ReplySize {
+            total: total.unsigned_abs(),
+            longest: longest.unsigned_abs(),
+        }),
+        _ => None,
+    })
+}
+
 /// The part of a value's weight, `bytes`, that its present elements account for.
 fn weigh_elements(side: &mut Side, key: &Key, kind: Kind, mut bytes: u64) -> Result<u64> {
     // A queue may have been drained since it was weighed.
@@ -245,6 +270,20 @@ impl<'k> Pieces<'k> {
         let divisor = length.unsigned_abs().max(1);
         let min_unread_bytes = weigh_elements(side, key, kind, *bytes)?;
         let max_bytes = side.max_reply_bytes(key);
+        let measures_below = match kind {
+            Kind::String | Kind::Json => 0,
+            // The weight comes from a sample, which may have missed the largest element.
+            _ if divisor > dump::SAMPLES => MAX_ELEMENT_BYTES,
+            _ => MAX_ELEMENT_BYTES.min(*bytes),
+        };
+        // XINFO STREAM sends the first and the last entry.
+        if kind == Kind::Stream
+            && max_bytes < measures_below
+            && let Some(size) = measure(side, key, &[b"XINFO", b"STREAM", &key.name])?
+            && size.total > max_bytes
+        {
+            return Ok(None);
+        }
         let stream = match kind {
             // Only its DUMP has the exact expiries of members and fields.
             Kind::Set | Kind::Hash if side.features.is_dragonfly => return Ok(None),
@@ -270,6 +309,7 @@ impl<'k> Pieces<'k> {
             unread_elements: length.unsigned_abs(),
             unread_bytes: *bytes,
             min_unread_bytes,
+            measures_below,
             stream,
             position: Some("0".to_owned()),
             count: 1,
@@ -304,6 +344,11 @@ impl<'k> Pieces<'k> {
         };
         let mut request: Row = request.split(' ').map(Vec::from).collect();
         request.insert(1, self.key.name.clone());
+        if self.exceeds_room(source, &request)? {
+            self.position = Some(start);
+            self.count /= 2;
+            return self.next(source);
+        }
         let mut reply = source.ask(self.key, &command(&[], &request))?;
         if matches!(self.kind, Kind::Set | Kind::Hash) {
             let [cursor, found] = fixed(reply)?;
@@ -332,6 +377,25 @@ impl<'k> Pieces<'k> {
         self.count = (piece_bytes / element_bytes).clamp(1, MAX_ELEMENTS.min(4 * count));
         self.allow_for_large_elements(rows.len(), size, source.max_reply_bytes(self.key));
         Ok(Some(Piece { request, rows }))
+    }
+
+    /// True if the reply to `request` is known to be too large for the server.
+    ///
+    /// Errors: [`Trouble::NoRoom`] if asking for fewer elements would not help.
+    fn exceeds_room(&mut self, source: &mut Side, request: &[Vec<u8>]) -> Result<bool> {
+        let max_bytes = source.max_reply_bytes(self.key);
+        if max_bytes >= self.measures_below {
+            return Ok(false);
+        }
+        let Some(size) = measure(source, self.key, &command(&[], request))? else {
+            self.measures_below = 0;
+            return Ok(false);
+        };
+        let exceeds = size.total > max_bytes;
+        if exceeds && (self.count == 1 || size.longest > max_bytes) {
+            return Err(Trouble::NoRoom);
+        }
+        Ok(exceeds)
     }
 
     /// Keeps the next piece short if the rest of the value is much heavier than the last piece, of `count` elements and `size` bytes,
