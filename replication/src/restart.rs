@@ -13,6 +13,10 @@
 //!
 //! Invariant: no replica with more data gets a copy before this primary is trusted.
 
+mod contents;
+
+pub use contents::{Contents, Source};
+
 use engine::ordered::{OrderedMap, OrderedSet};
 use engine::time::SteadyMillis;
 

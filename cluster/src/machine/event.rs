@@ -54,8 +54,8 @@ pub struct Stored {
     pub slots: SlotSet,
     /// It comes from the append-only file that the node kept while it ran.
     pub is_from_log: bool,
-    /// The load has replayed writes, so a lack of keys is no loss.
-    pub has_writes: bool,
+    /// That file shows that a lack of keys is no loss.
+    pub may_be_empty: bool,
 }
 
 /// Event for the state machine.

@@ -53,7 +53,7 @@ impl Machine {
         self.note_own_keys(&stored.slots);
         let has_keys = !stored.slots.is_empty();
         // An append-only file has every write, but no offset to compare.
-        self.restart = match stored.is_from_log && (has_keys || stored.has_writes) {
+        self.restart = match stored.is_from_log && (has_keys || stored.may_be_empty) {
             true => Restart::Done,
             false => Restart::Comparing(Comparison {
                 has_keys,

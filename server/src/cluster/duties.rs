@@ -8,6 +8,7 @@ use crate::core::own_units::own_command;
 use crate::replication::members::on_primary::leave_members;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::role::{Requester, change_role_then};
+use crate::replication::restart::count_data;
 use crate::sessions::pause::Reason;
 use bus::exchange::{Asker, Duty, ToBus};
 use cluster::machine::Stored;
@@ -115,15 +116,14 @@ impl CoreCluster {
 }
 
 fn report_stored(context: &mut CoreContext, is_from_log: bool) {
-    let is_written = |core: &mut ServerCore| core.context.engine.shard_ref().changed_elements() > 0;
-    context.ask_each(is_written, move |core, written| {
-        let has_writes = written.contains(&true);
+    count_data(context, move |core, contents| {
+        let may_be_empty = contents.may_be_empty(core.context.process.replication.guard.source());
         find_used_slots(&mut core.context, move |core, slots| {
             super::definitions::report(core);
             let stored = Box::new(Stored {
                 slots,
                 is_from_log,
-                has_writes,
+                may_be_empty,
             });
             node(&mut core.cluster).end_duty(&mut core.context, Some(ToBus::Loaded(stored)));
         });

@@ -16,16 +16,10 @@ use crate::core::context::CoreContext;
 use crate::sessions::Hold;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
-use replication::history::Former;
 use replication::primary::{Introduction, ResyncRequest};
 use replication::replica::LinkState;
-use replication::restart::{Gap, Holding, ReplicaAddress, Restart, Standing};
-use replication::{ReplicationId, ReplicationOffset};
+use replication::restart::{Contents, Gap, Holding, ReplicaAddress, Restart, Standing};
 use storage::replication::guard::{Stage, State};
-
-/// Time in milliseconds after the loss of its link in which a replica is taken to be newer than a snapshot of another history.
-/// Later, the primary may have dropped its backlog, and its offset with it.
-const RECENT: i64 = 600_000;
 
 /// Replicas repeat their request after an error with this code.
 const NOT_YET: CommandError = CommandError::new(
@@ -111,12 +105,12 @@ fn look_for_write(context: &mut CoreContext) {
         }
         _ => return,
     };
-    count_data(context, move |core, count| {
+    count_data(context, move |core, contents| {
         change(&mut core.context, |state| {
             if let Stage::Restarted(restart) = &mut state.stage
                 && restart.may_have_changed()
             {
-                if count.changes > state.first_changes {
+                if contents.changes > state.first_changes {
                     state.stage = Stage::Trusted;
                 } else if was_waiting {
                     restart.note_unchanged();
@@ -192,20 +186,12 @@ fn run_without_link(context: &mut CoreContext) {
         // Clients may still wait from the time when this server was a primary.
         release_clients(context);
     }
-    count_data(context, |core, Count { has_keys, .. }| {
-        let has_data = has_keys || has_definitions(&core.context);
+    count_data(context, |core, contents| {
         let replication = &core.context.process.replication;
         let report = replication.following.report().filter(|it| it.was_joined);
         let lost = report.and_then(|report| report.lost);
-        let is_recent = lost.is_some_and(|at| core.context.steady.0 - at.0 < RECENT);
-        // Old definitions alone don't count: the primary may have loaded newer ones.
-        replication.guard.lock().holding = if has_data && is_recent {
-            Holding::Recent
-        } else if has_keys {
-            Holding::Keys
-        } else {
-            Holding::Nothing
-        };
+        let link_down_ms = lost.map(|at| core.context.steady.0 - at.0);
+        replication.guard.lock().holding = contents.holding(link_down_ms);
     });
 }
 
@@ -227,66 +213,46 @@ fn run_on_primary(context: &mut CoreContext) {
     }
 }
 
-fn begin_as_primary(core: &mut ServerCore, Count { has_keys, changes }: Count) {
-    let has_loaded = changes > 0 || has_definitions(&core.context);
-    // Keys that the AOF has deleted again are not lost.
-    let has_keys = has_keys || (core.context.settings.append_only.appendonly && has_loaded);
-    let start = Former {
-        id: ReplicationId::NONE,
-        end: ReplicationOffset::default(),
-    };
+fn begin_as_primary(core: &mut ServerCore, contents: Contents) {
     let context = &mut core.context;
-    let gap = match has_keys {
-        _ if context.process.replication.members.knows_origin() => None,
-        // The append-only file has the writes up to the end of the last process.
-        true if context.settings.append_only.appendonly => None,
-        true => Some(Gap::After(
-            context
-                .process
-                .replication
-                .history()
-                .former()
-                .unwrap_or(start),
-        )),
-        false => Some(Gap::Everything),
-    };
+    let replication = &context.process.replication;
+    let snapshot_end = replication.history().former();
+    let gap = contents.gap(replication.guard.source(), snapshot_end);
+    // Members compare their data when they connect.
+    let gap = gap.filter(|_| !replication.members.knows_origin());
     let now = context.steady;
     change(context, |state| {
         if matches!(state.stage, Stage::Starting) {
-            state.first_changes = changes;
+            state.first_changes = contents.changes;
             let restart = gap.map(|gap| Restart::new(gap, now));
             state.stage = restart.map_or(Stage::Trusted, Stage::Restarted);
         }
     });
 }
 
-/// True if there are function libraries or search indexes, which a full sync replaces like keys.
 fn has_definitions(context: &CoreContext) -> bool {
     let catalog = context.engine.shard_ref().catalog();
     let has_indexes = catalog.all().next().is_some();
     has_indexes || !context.process.scripting.libraries.list().is_empty()
 }
 
-/// Summary of the data of one core, or of all.
-#[derive(Clone, Copy)]
-struct Count {
-    has_keys: bool,
-    /// Changes since the start, without expiries and evictions.
-    changes: u64,
-}
-
-/// Passes `then` the summary of all cores.
-fn count_data(context: &mut CoreContext, then: impl FnOnce(&mut ServerCore, Count) + 'static) {
+/// On core 0: passes `then` the summary of the data of all cores.
+pub(crate) fn count_data(
+    context: &mut CoreContext,
+    then: impl FnOnce(&mut ServerCore, Contents) + 'static,
+) {
     debug_assert_eq!(context.me(), ShardId(0));
     let count = |core: &mut ServerCore| {
         let shard = core.context.engine.shard_ref();
         let has_keys = shard.databases().next().is_some();
-        let changes = shard.changed_elements();
-        Count { has_keys, changes }
+        (has_keys, shard.changed_elements())
     };
     context.ask_each(count, move |core, counts| {
-        let has_keys = counts.iter().any(|count| count.has_keys);
-        let changes = counts.iter().map(|count| count.changes).sum();
-        then(core, Count { has_keys, changes });
+        let contents = Contents {
+            has_keys: counts.iter().any(|(has_keys, _)| *has_keys),
+            has_definitions: has_definitions(&core.context),
+            changes: counts.iter().map(|(_, changes)| *changes).sum(),
+        };
+        then(core, contents);
     });
 }

@@ -252,6 +252,15 @@ struct Pair {
 impl Pair {
     /// Starts the servers, which have one key afterwards.
     fn start(name: &str, watcher: Watcher, replica_options: &[&str]) -> Pair {
+        Pair::with_options(name, watcher, &[], replica_options)
+    }
+
+    fn with_options(
+        name: &str,
+        watcher: Watcher,
+        primary_options: &[&str],
+        replica_options: &[&str],
+    ) -> Pair {
         let (scene, cable) = (Scene::new(name), Cable::new());
         let port = cable.address().port().to_string();
         let file = scene.path("sentinel.conf");
@@ -269,7 +278,7 @@ impl Pair {
             "0",
         ];
         let announced = ["--replica-announce-port", &port];
-        let primary = Server::with_options(2, &[&common[..], &announced].concat());
+        let primary = Server::with_options(2, &[&common[..], &announced, primary_options].concat());
         cable.plug(primary.address());
         assert!(say(&primary, "SET a 1").is_ok());
         let replica = Server::with_options(2, &[&common, replica_options].concat());
@@ -385,6 +394,29 @@ fn soak_a_restarted_replica_outdates_a_snapshot_from_the_time_without_a_backlog(
     pair.replica.restart();
     until_linked(&mut connect(pair.replica.address()));
     assert_restarted_replica_keeps_a_write(&mut pair);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_snapshot_in_place_of_a_lost_aof_is_outdated() {
+    let files = Scene::new("lost-aof-files");
+    let options = ["--appendonly", "yes", "--dir", &files.path("")];
+    let mut pair = Pair::with_options(
+        "lost-aof",
+        Watcher::Darter,
+        &options,
+        &["--replica-priority", "0"],
+    );
+    until("a snapshot is saved", || say(&pair.primary, "SAVE").is_ok());
+    let mut client = connect(pair.primary.address());
+    assert!(ask(&mut client, "SET b 2").is_ok());
+    assert_eq!(ask(&mut client, "WAIT 1 0"), Reply::Integer(1));
+    pair.primary.kill();
+    until("the primary has ended", || !pair.primary.is_alive());
+    std::fs::remove_dir_all(files.path("appendonlydir")).expect("the AOF exists");
+    pair.primary.restart();
+    pair.until_primary_is_outdated();
+    assert_eq!(say(&pair.replica, "GET b").number(), Some(2));
 }
 
 fn assert_restarted_replica_keeps_a_write(pair: &mut Pair) {

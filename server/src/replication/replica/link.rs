@@ -525,8 +525,9 @@ pub(super) fn keep_stream_from(context: &mut CoreContext, offset: ReplicationOff
 /// Replaces the history after a snapshot was loaded. `known` is its history and offset; None starts a history under a new
 /// ID.
 pub(super) fn replace_history(context: &mut CoreContext, known: Option<Known>) {
-    // No replica may continue from the old stream under the new replication ID.
     let state = &context.process.replication;
+    state.guard.lock().source = replication::restart::Source::Other;
+    // No replica may continue from the old stream under the new replication ID.
     let mut primary = state.primary();
     let links = primary.dismiss_all();
     primary.drop_backlog();

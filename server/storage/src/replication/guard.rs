@@ -5,7 +5,7 @@ use parking_lot::{Mutex, MutexGuard};
 use peers::named_primary::Inquiry;
 use replication::ReplicationId;
 use replication::id::GroupMark;
-use replication::restart::{Holding, ReplicaAddress, Restart, Standing};
+use replication::restart::{Holding, ReplicaAddress, Restart, Source, Standing};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -24,6 +24,8 @@ pub struct Guard {
 pub struct State {
     /// Progress since the start.
     pub stage: Stage,
+    /// The files that the start has loaded, until a full sync replaces their data. Also set on a server without Sentinels.
+    pub source: Source,
     /// Number of changes that the cores had counted before this primary served clients.
     pub first_changes: u64,
     /// Passed to core 0, which continues it.
@@ -69,6 +71,7 @@ impl Guard {
         self.group.get_or_init(|| (name.clone(), mark));
         *self.lock() = State {
             stage: Stage::Starting,
+            source: Source::Other,
             first_changes: 0,
             expected: inquiry.expected_replicas(),
             is_primary_failing: inquiry.is_primary_failing(),
@@ -116,6 +119,11 @@ impl Guard {
             Stage::Restarted(restart) => restart.claimants().cloned().collect(),
             Stage::Starting | Stage::Trusted => Vec::new(),
         }
+    }
+
+    /// See [`State::source`].
+    pub fn source(&self) -> Source {
+        self.lock().source
     }
 
     /// Data that this replica reports to its primary.

@@ -24,6 +24,7 @@ use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
 use replication::members::stored::{Note, Notes};
 use replication::position::Position;
+use replication::restart::Source;
 use runtime::clock::{Instant, steady_now};
 use std::io::ErrorKind;
 use std::path::Path;
@@ -265,6 +266,7 @@ fn load_log(
         }
         None => end.notes = Notes::default(),
     }
+    storage.replication.guard.lock().source = Source::Aof;
     aof::start::go_on(storage, manifest, end)
 }
 

@@ -301,7 +301,7 @@ impl World {
         let mut stored = Stored {
             slots: it.data.slots(),
             is_from_log: self.fault.trusts_stored(),
-            has_writes: false,
+            may_be_empty: false,
         };
         if self.fault.trusts_stored() && it.role == Role::Primary {
             stored.slots = SlotSet::all();
