@@ -14,8 +14,10 @@
 //! Invariant: no replica with more data gets a copy before this primary is trusted.
 
 mod contents;
+mod label;
 
 pub use contents::{Contents, Source};
+pub use label::{AofPosition, Label};
 
 use engine::ordered::{OrderedMap, OrderedSet};
 use engine::time::SteadyMillis;

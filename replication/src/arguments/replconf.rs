@@ -1,7 +1,7 @@
 //! The options of REPLCONF by which a replica introduces itself.
 
 use crate::primary::{Content, Introduction, Product};
-use crate::restart::Holding;
+use crate::restart::{AofPosition, Holding};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::number::integer;
@@ -38,7 +38,11 @@ pub fn introduce(
         b"capa" if value.eq_ignore_ascii_case(b"psync2") => introduction.knows_psync2 = true,
         b"capa" if value.eq_ignore_ascii_case(b"darter") => introduction.product = Product::Darter,
         // Capabilities that this server does not use are ignored.
-        b"capa" => introduction.holding = Holding::parse(value).unwrap_or(introduction.holding),
+        b"capa" => {
+            introduction.holding = Holding::parse(value).unwrap_or(introduction.holding);
+            introduction.aof_position =
+                AofPosition::from_capability(value).or(introduction.aof_position);
+        }
         b"version" => {
             let mut numbers = value
                 .split(|byte| *byte == b'.')

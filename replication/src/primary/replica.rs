@@ -87,6 +87,8 @@ pub struct Introduction {
     pub is_mute: bool,
     /// Data that it has.
     pub holding: crate::restart::Holding,
+    /// Position of that data, if it was loaded from an AOF.
+    pub aof_position: Option<crate::restart::AofPosition>,
     /// Its ID in a cluster.
     pub node_id: Option<String>,
 }

@@ -1,6 +1,6 @@
 //! Conclusions from the data of a server: what a restarted primary may lack, and what a replica has to lose.
 
-use super::{Gap, Holding};
+use super::{AofPosition, Gap, Holding, Label};
 use crate::history::Former;
 use crate::{ReplicationId, ReplicationOffset};
 
@@ -14,8 +14,18 @@ pub enum Source {
     /// None, or files that may be older than the end of the last process, such as a snapshot.
     #[default]
     Other,
-    /// The AOF that the last process has kept.
-    Aof,
+    /// The AOF that the last process has kept, with its last label.
+    Aof(Label),
+}
+
+impl Source {
+    /// The position of the data, if it comes from the AOF of a replica.
+    pub fn aof_position(self) -> Option<AofPosition> {
+        match self {
+            Source::Aof(Label::Replica(position)) => Some(position),
+            Source::Aof(_) | Source::Other => None,
+        }
+    }
 }
 
 /// Summary of the data of a server.
@@ -32,7 +42,11 @@ pub struct Contents {
 impl Contents {
     /// True if the loaded files show that a lack of keys is no loss.
     pub fn may_be_empty(self, source: Source) -> bool {
-        source == Source::Aof && self.changes > 0
+        match source {
+            // A primary accepts a change only by becoming trusted. The label takes the place of the changes that a rewrite drops.
+            Source::Aof(label) => self.changes > 0 || label == Label::Primary,
+            Source::Other => false,
+        }
     }
 
     /// The data that a primary may lack after loading these contents. `snapshot_end` is the position that its snapshot has stored.
@@ -98,7 +112,8 @@ mod tests {
             (DEFINITIONS, None, Gap::Everything),
             (EMPTIED, None, Gap::Everything),
         ] {
-            assert_eq!(contents.gap(Source::Aof, None), with_aof);
+            assert_eq!(contents.gap(Source::Aof(Label::Unknown), None), with_aof);
+            assert_eq!(contents.gap(Source::Aof(Label::Primary), None), None);
             assert_eq!(contents.gap(Source::Other, Some(end)), Some(without_aof));
         }
     }

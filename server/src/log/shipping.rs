@@ -286,12 +286,13 @@ pub(crate) fn merge_log(core: &mut ServerCore) {
         let context = &mut core.context;
         let excerpt = core.replication.feed_log(context, &batch);
         let note = core.replication.note_after(context, &core.log, &batch);
+        let label = core.replication.label_after(context, &batch);
         record_fed(context, batch.below);
         if context
             .process
             .storage
             .append_only
-            .append(batch, excerpt, note)
+            .append(batch, excerpt, note, label)
         {
             context.process.threads.wake_all();
         }

@@ -8,6 +8,7 @@
 //! In both cases Sentinels then promote a replica.
 
 pub(crate) mod gates;
+pub(crate) mod labels;
 
 use super::named_primary::begin_corrections;
 use super::replica::link::dismiss_replicas;
@@ -143,11 +144,12 @@ pub(super) fn admit(
         .history()
         .former()
         .filter(|loaded| loaded.end.0 > 0);
-    let is_own = request.is_some_and(|request| {
-        request.history == own
-            || loaded
-                .is_some_and(|loaded| loaded.id == request.history && loaded.end == request.offset)
+    let is_at_snapshot = request.zip(loaded).is_some_and(|(request, loaded)| {
+        loaded.id == request.history && loaded.end == request.offset
     });
+    // A replica that has loaded its AOF can't ask for a partial resync.
+    let position = request.or(replica.aof_position.map(ResyncRequest::from));
+    let is_own = is_at_snapshot || position.is_some_and(|position| position.history == own);
     let holding = match is_own {
         true => Holding::Nothing,
         false => replica.holding,
@@ -155,7 +157,7 @@ pub(super) fn admit(
     let (address, now) = (replica.address(), context.steady);
     let is_admitted = change(context, |state| match &mut state.stage {
         Stage::Starting => false,
-        Stage::Restarted(restart) => is_server && restart.admits(address, holding, request, now),
+        Stage::Restarted(restart) => is_server && restart.admits(address, holding, position, now),
         Stage::Trusted => true,
     });
     is_admitted.then_some(()).ok_or(NOT_YET)

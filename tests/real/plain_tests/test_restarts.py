@@ -33,3 +33,11 @@ class StaleReplica(PlainTest):
         self.lose_replica("--appendonly", "yes")
         self.primary.ask("DEL", A)
         self.assert_restart_keeps(None)
+
+    def test_an_aof_that_was_rewritten_without_keys(self) -> None:
+        self.lose_replica("--appendonly", "yes")
+        self.primary.ask("DEL", A)
+        self.primary.ask("BGREWRITEAOF")
+        await_figure(self.primary, "aof_rewrite_scheduled", 0)
+        await_figure(self.primary, "aof_rewrite_in_progress", 0)
+        self.assert_restart_keeps(None)

@@ -419,6 +419,96 @@ fn a_snapshot_in_place_of_a_lost_aof_is_outdated() {
     assert_eq!(say(&pair.replica, "GET b").number(), Some(2));
 }
 
+fn until_aof_is_rewritten(server: &Server) {
+    until("the rewrite has ended", || {
+        let state = say(server, "INFO persistence").to_string();
+        state.contains("aof_rewrite_in_progress:0") && state.contains("aof_rewrite_scheduled:0")
+    });
+}
+
+fn rewrite_aof(server: &Server) {
+    let reply = say(server, "BGREWRITEAOF").to_string();
+    assert!(reply.contains("rewriting s"), "{reply}");
+    until_aof_is_rewritten(server);
+}
+
+/// A primary without an AOF, and a replica with an AOF that is never promoted.
+fn pair_with_aof_on_replica(name: &str) -> Pair {
+    let options = ["--appendonly", "yes", "--replica-priority", "0"];
+    let pair = Pair::start(name, Watcher::Darter, &options);
+    until_aof_is_rewritten(&pair.replica);
+    pair
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn the_aof_of_a_restarted_replica_outdates_an_older_snapshot() {
+    let mut pair = pair_with_aof_on_replica("newer-aof");
+    until("a snapshot is saved", || say(&pair.primary, "SAVE").is_ok());
+    assert_restarted_replica_keeps_a_write(&mut pair);
+    // The position outlasts a rewrite without a link.
+    rewrite_aof(&pair.replica);
+    pair.primary.kill();
+    pair.replica.kill();
+    pair.replica.restart();
+    pair.primary.restart();
+    pair.until_primary_is_outdated();
+    assert!(say(&pair.replica, "CONFIG SET replica-priority 100").is_ok());
+    pair.until_replica_takes_over();
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_with_an_older_aof_copies_a_snapshot() {
+    let mut pair = pair_with_aof_on_replica("older-aof");
+    let _ = connect(pair.replica.address()).ask("SHUTDOWN");
+    assert!(say(&pair.primary, "SET a 2").is_ok());
+    until("a snapshot is saved", || say(&pair.primary, "SAVE").is_ok());
+    pair.restart_primary();
+    pair.replica.restart();
+    until_linked(&mut connect(pair.replica.address()));
+    assert_eq!(say(&pair.replica, "GET a").number(), Some(2));
+}
+
+/// A primary that has deleted its key and rewritten its AOF, and a stopped replica that still has the key.
+fn pair_with_empty_aof(name: &str) -> Pair {
+    let pair = Pair::with_options(
+        name,
+        Watcher::Darter,
+        &["--appendonly", "yes"],
+        &["--replica-priority", "0"],
+    );
+    let _ = connect(pair.replica.address()).ask("SHUTDOWN SAVE");
+    assert!(say(&pair.primary, "FLUSHALL").is_ok());
+    rewrite_aof(&pair.primary);
+    pair
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn an_aof_that_was_rewritten_without_keys_is_no_loss() {
+    let mut pair = pair_with_empty_aof("empty-aof");
+    pair.restart_primary();
+    pair.replica.restart();
+    until_linked(&mut connect(pair.replica.address()));
+    assert_eq!(say(&pair.replica, "DBSIZE"), Reply::Integer(0));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn an_empty_aof_that_was_turned_off_is_not_trusted_even_after_a_rewrite() {
+    let mut pair = pair_with_empty_aof("closed-aof");
+    assert!(say(&pair.primary, "CONFIG SET appendonly no").is_ok());
+    assert!(say(&pair.primary, "SET a 1").is_ok());
+    let _ = connect(pair.primary.address()).ask("SHUTDOWN");
+    pair.primary.restart();
+    pair.replica.restart();
+    pair.until_primary_is_outdated();
+    rewrite_aof(&pair.primary);
+    pair.restart_primary();
+    pair.until_primary_is_outdated();
+}
+
 fn assert_restarted_replica_keeps_a_write(pair: &mut Pair) {
     let mut client = connect(pair.primary.address());
     assert!(ask(&mut client, "SET b 2").is_ok());

@@ -224,8 +224,7 @@ impl CoreReplication {
 }
 
 fn has_file(context: &CoreContext) -> bool {
-    let state = &context.process.storage.append_only;
-    state.takes_log() && state.phase() != Phase::Off
+    context.process.storage.append_only.has_file()
 }
 
 /// Notes what has changed in this tick without a batch of the log.

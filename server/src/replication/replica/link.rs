@@ -11,6 +11,7 @@ use crate::peers::links::Owner;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::failover::end_failover;
 use crate::replication::primary::full_sync::at_replica;
+use crate::replication::restart::labels::label_as_replica;
 use crate::sessions::Connection;
 use config::topic::replication::Primary;
 use engine::command::args::OwnedArgs;
@@ -508,6 +509,7 @@ fn resume_history(
     if state.primary().backlog().is_none() {
         keep_stream_from(context, offset);
     }
+    label_as_replica(context, followed);
     if is_renamed {
         // The replicas reconnect, and get the new replication ID with a partial resync.
         dismiss_replicas(context);
@@ -708,6 +710,7 @@ fn own_introduction(context: &CoreContext, member: Option<Hello>) -> Introductio
         hands_over: context.process.replication.failover().is_under_way(),
         member,
         holding: context.process.replication.guard.holding(),
+        aof_position: context.process.replication.guard.source().aof_position(),
         node_id: context.process.replication.following.node_id.lock().clone(),
     }
 }

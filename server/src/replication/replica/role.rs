@@ -19,6 +19,7 @@ use crate::log::shipping::complete_log;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::gates::mark_blocked_writers;
 use crate::replication::members::on_primary::{begin_membership, lead_members, resign_as_member};
+use crate::replication::restart::labels::label_as_primary;
 use config::topic::replication::Primary;
 use engine::command::error::CommandError;
 use engine::effect::readers::Reader;
@@ -363,6 +364,7 @@ fn begin_own_history(context: &mut CoreContext) {
     state.primary().begin(context.steady);
     state.following.set(ReplicationRole::Primary, None);
     logging::set_role(Role::Primary);
+    label_as_primary(context);
     // The replicas reconnect, and get the new replication ID with a partial resync.
     dismiss_replicas(context);
 }

@@ -25,6 +25,7 @@ use persistence::aof::units::Role;
 use persistence::snapshot::batch::Duplicates;
 use persistence::snapshot::reader;
 use replication::members::stored::Notes;
+use replication::restart::Label;
 use runtime::clock::Instant;
 use std::cell::Cell;
 use std::io::Read;
@@ -130,6 +131,8 @@ pub struct LogEnd {
     pub(crate) repair: Option<Repair>,
     /// The last note of a member.
     pub(crate) notes: Notes,
+    /// The last label.
+    pub(crate) label: Label,
 }
 
 /// Loads all files of a manifest. Errors: the message with which the process exits.
@@ -256,7 +259,7 @@ impl FileLoader<'_> {
             last_batches: [0; AHEAD],
             json_source: None,
         };
-        let torn_from = self.read(file, start, &mut run, &mut end.notes)?;
+        let torn_from = self.read(file, start, &mut run, &mut end.notes, &mut end.label)?;
         run.flush()?;
         // A file that is refused stays as it is.
         self.await_replay()?;
@@ -293,6 +296,7 @@ impl FileLoader<'_> {
         start: u64,
         run: &mut Run<'_>,
         notes: &mut Notes,
+        label: &mut Label,
     ) -> Result<Option<u64>, String> {
         let mut scanner = LogScanner::new(file, start);
         loop {
@@ -318,6 +322,7 @@ impl FileLoader<'_> {
                             .has_open_timestamp
                             .store(is_timestamp, Ordering::Relaxed);
                     }
+                    label.read(line);
                     if notes.read(line).is_err() {
                         let (name, offset) = (self.name, scanner.offset());
                         tracing::warn!(

@@ -4,17 +4,24 @@ use super::load::LogEnd;
 use crate::replication::members::notes::PendingNote;
 use persistence::log::Batch;
 use replication::excerpt::Excerpt;
+use replication::restart::Label;
 use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 
 /// Order to the writer thread.
 #[derive(Debug)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "nearly all orders are of the large variant"
+)]
 pub enum Order {
     /// Append commands. The excerpt names the parts of the replication stream that they are, if there is a stream.
-    /// The note of a member follows them in the same write.
-    Append(Batch, Option<Excerpt>, Option<PendingNote>),
+    /// The note of a member, or a label, follows them in the same write.
+    Append(Batch, Option<Excerpt>, Option<PendingNote>, Option<Label>),
     /// Append the note of a member.
     Note(PendingNote),
+    /// Append a label.
+    Label(Label),
     /// Open the last listed increment, or create and list a first one. If that fails, the process exits.
     Open {
         /// State in which the load has found that increment.

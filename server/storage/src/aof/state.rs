@@ -15,6 +15,7 @@ use persistence::aof::folder::Folder;
 use persistence::disk::{Disk, FilesLock};
 use persistence::log::Batch;
 use replication::excerpt::Excerpt;
+use replication::restart::Label;
 use runtime::clock::Instant;
 use runtime::thread::{Condvar, Thread};
 use std::sync::Arc;
@@ -280,7 +281,7 @@ impl AppendOnlyState {
 
     /// True if the writer thread must not collect further writes before it carries out `order`.
     pub(super) fn is_urgent(&self, order: &Order) -> bool {
-        !matches!(order, Order::Append(_, _, None))
+        !matches!(order, Order::Append(_, _, None, _))
             || self.is_asked_for()
             || self.journal.has_gap()
             || self.pressure.is_worth_a_write()
@@ -314,6 +315,11 @@ impl AppendOnlyState {
         self.takes_log.load(Ordering::Relaxed)
     }
 
+    /// True if the log goes to a file that is not being turned off.
+    pub fn has_file(&self) -> bool {
+        self.takes_log() && self.phase() != Phase::Off
+    }
+
     /// Passes a merged batch of the log to the writer thread. Without a file, counts the batch as durable at once. Returns true
     /// if the cores must be woken because their clients may continue.
     pub fn append(
@@ -321,10 +327,11 @@ impl AppendOnlyState {
         batch: Batch,
         excerpt: Option<Excerpt>,
         note: Option<PendingNote>,
+        label: Option<Label>,
     ) -> bool {
         if self.takes_log() {
             let excerpt = excerpt.map(|it| it.without(&batch.only_for(Reader::Replicas)));
-            self.order(Order::Append(batch.for_files(), excerpt, note));
+            self.order(Order::Append(batch.for_files(), excerpt, note, label));
             return false;
         }
         self.progress.note_safe(batch.below);

@@ -25,6 +25,7 @@ use persistence::aof::repair::Repair;
 use persistence::log::Batch;
 use replication::excerpt::Excerpt;
 use replication::members::stored::Notes;
+use replication::restart::Label;
 use rewriting::Ending;
 use runtime::clock::{Instant, steady_now};
 use runtime::thread::Thread;
@@ -62,7 +63,9 @@ struct Pending {
     selected: Option<DbIndex>,
     /// A member's note, which follows the commands.
     note: Option<PendingNote>,
-    /// True once `bytes` includes the note.
+    /// The label that follows the commands.
+    label: Option<Label>,
+    /// True once `bytes` includes the note and the label.
     is_annotated: bool,
 }
 
@@ -81,6 +84,7 @@ impl Pending {
         }
         self.bytes.append(&next.bytes);
         self.shipped_bytes += next.shipped_bytes;
+        self.label = next.label.or(self.label);
         (self.below, self.selected, self.note) = (next.below, next.selected, next.note);
     }
 }
@@ -108,6 +112,8 @@ struct Writer {
     repair: Option<Repair>,
     /// The last note of a member, which each new increment repeats.
     notes: Notes,
+    /// The last label, which each new increment repeats.
+    label: Label,
     synced_at: Instant,
     /// Sync that runs on another thread, with `everysec`.
     sync_under_way: Option<SyncUnderWay>,
@@ -146,6 +152,7 @@ pub(super) fn start(
         journal: None,
         repair: None,
         notes: Notes::default(),
+        label: Label::Unknown,
         synced_at: Instant::now(),
         sync_under_way: None,
         speed: Speed::default(),
@@ -284,16 +291,11 @@ impl Writer {
 
     fn obey(&mut self, order: Order) {
         match order {
-            Order::Append(batch, excerpt, note) => self.take(batch, excerpt, note),
-            Order::Note(note) => self.pending.push_back(Pending {
-                below: self
-                    .pending
-                    .back()
-                    .map_or(self.written_below, |it| it.below),
-                note: Some(note),
-                ..Pending::default()
-            }),
+            Order::Append(batch, excerpt, note, label) => self.take(batch, excerpt, note, label),
+            Order::Note(note) => self.take_annotation(Some(note), None),
+            Order::Label(label) => self.take_annotation(None, Some(label)),
             Order::Open { end, done } => {
+                self.label = end.label;
                 (self.repair, self.notes) = (end.repair, end.notes);
                 self.open();
                 self.complete_repair();
@@ -336,8 +338,26 @@ impl Writer {
         }
     }
 
+    /// Queues a note or a label without commands.
+    fn take_annotation(&mut self, note: Option<PendingNote>, label: Option<Label>) {
+        let last = self.pending.back();
+        let below = last.map_or(self.written_below, |pending| pending.below);
+        self.pending.push_back(Pending {
+            below,
+            note,
+            label,
+            ..Pending::default()
+        });
+    }
+
     /// Queues a batch for writing, cut at each mark where an increment begins.
-    fn take(&mut self, batch: Batch, mut excerpt: Option<Excerpt>, note: Option<PendingNote>) {
+    fn take(
+        &mut self,
+        batch: Batch,
+        mut excerpt: Option<Excerpt>,
+        note: Option<PendingNote>,
+        label: Option<Label>,
+    ) {
         let Batch {
             bytes,
             marks,
@@ -375,6 +395,7 @@ impl Writer {
             below,
             selected,
             note,
+            label,
             ..Pending::default()
         };
         match self.pending.back_mut() {
@@ -399,9 +420,24 @@ impl Writer {
         }
     }
 
+    /// Forgets the label of a file that gets no more writes. A replica's position stays true of that file, but a primary that
+    /// trusted an empty file after a restart would overwrite the later keys on its replicas.
+    fn end_label(&mut self) {
+        if std::mem::take(&mut self.label) == Label::Primary
+            && self.is_open
+            && self.repair.is_none()
+        {
+            let line = Label::Unknown.line_after(Label::Primary);
+            if let Err(error) = self.appender.append(line.as_bytes()) {
+                tracing::warn!(file = %self.file(), "Can't record in the AOF that it is turned off: {error}");
+            }
+        }
+    }
+
     fn close(&mut self) {
         self.write_pending();
         self.await_sync();
+        self.end_label();
         if let Err(error) = self.appender.close() {
             tracing::warn!(file = %self.file(), "Fail to fsync the AOF file: {error}");
         }

@@ -266,7 +266,7 @@ fn load_log(
         }
         None => end.notes = Notes::default(),
     }
-    storage.replication.guard.lock().source = Source::Aof;
+    storage.replication.guard.lock().source = Source::Aof(end.label);
     aof::start::go_on(storage, manifest, end)
 }
 

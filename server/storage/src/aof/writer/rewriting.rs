@@ -6,6 +6,7 @@
 use crate::aof::orders::WholeBase;
 use crate::aof::writer::{Increment, Writer};
 use crate::snapshot::job::Purpose;
+use replication::restart::Label;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -86,7 +87,7 @@ impl Writer {
     pub(super) fn rebase(&mut self, temp: &Path) -> io::Result<()> {
         self.reclaim_folder()?;
         self.appender.begin_apart()?;
-        self.repeat_note()?;
+        self.repeat_annotations()?;
         self.appender.adopt_base(temp, true)?;
         (self.is_open, self.noted_at, self.selected) = (true, 0, None);
         self.open_journal();
@@ -94,9 +95,11 @@ impl Writer {
         Ok(())
     }
 
-    /// Begins a new increment with a member's last note, as the earlier files are about to be deleted.
-    fn repeat_note(&mut self) -> io::Result<()> {
-        self.appender.append(self.notes.repetition().as_bytes())
+    /// Begins a new increment with a member's last note and the last label, as the earlier files are about to be deleted.
+    fn repeat_annotations(&mut self) -> io::Result<()> {
+        let mut lines = self.notes.repetition();
+        lines.push_str(&self.label.line_after(Label::Unknown));
+        self.appender.append(lines.as_bytes())
     }
 
     /// Deletes an increment whose base will never exist, or cancels it if it has not begun.
@@ -144,7 +147,7 @@ impl Writer {
             Increment::Listed => self.appender.begin(),
             Increment::Apart => self.appender.begin_apart(),
         });
-        match begun.and_then(|name| self.repeat_note().map(|()| name)) {
+        match begun.and_then(|name| self.repeat_annotations().map(|()| name)) {
             Ok(name) => {
                 tracing::info!(file = %name, "Creating AOF incr file {name} on background rewrite");
                 self.is_open = true;

@@ -90,7 +90,7 @@ impl Writer {
         }
     }
 
-    /// Adds a member's note to the next pending bytes, once.
+    /// Adds their note and their label to the next pending bytes, once.
     fn annotate(&mut self) {
         let Some(pending) = self.pending.front_mut().filter(|it| !it.is_annotated) else {
             return;
@@ -100,6 +100,11 @@ impl Writer {
         if let Some(attached) = &mut pending.note {
             let lines = self.notes.write(attached.note.take());
             pending.bytes.extend_from_slice(lines.as_bytes());
+        }
+        if let Some(label) = pending.label {
+            let line = label.line_after(self.label);
+            pending.bytes.extend_from_slice(line.as_bytes());
+            self.label = label;
         }
     }
 

@@ -1,0 +1,146 @@
+//! The labels by which an AOF tells the next start whose data it has.
+//!
+//! Labels are annotations, which other servers skip. The last one counts:
+//!
+//! ```text
+//!   #DATA:primary     a primary that had lost nothing has kept the file
+//!   #DATA:4711@<id>   a replica has kept it, and had applied the history <id> up to 4711
+//!   #DATA:4711        the same, in the history of the label before
+//!   #DATA:-           nothing is known
+//! ```
+//!
+//! A label only decides whose data survives a restart. Its offset may be some milliseconds ahead of the file or behind it,
+//! so no partial resync builds on it. Members need exact offsets, and have [notes](crate::members::stored) instead.
+
+use std::fmt;
+
+use crate::primary::ResyncRequest;
+use crate::{ReplicationId, ReplicationOffset};
+
+const PREFIX: &str = "#DATA:";
+const CAPABILITY: &str = "aof-position:";
+
+/// The point of its primary's stream at which a replica last wrote to its AOF.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AofPosition {
+    /// History of the stream.
+    pub history: ReplicationId,
+    /// Offset in the stream.
+    pub offset: ReplicationOffset,
+}
+
+impl AofPosition {
+    /// Parses `offset@history`.
+    pub fn parse(text: &str) -> Option<AofPosition> {
+        let (offset, history) = text.split_once('@')?;
+        Some(AofPosition {
+            history: ReplicationId::parse(history.as_bytes())?,
+            offset: ReplicationOffset(offset.parse().ok()?),
+        })
+    }
+
+    /// The word for `REPLCONF capa`.
+    pub(crate) fn capability(self) -> String {
+        format!("{CAPABILITY}{self}")
+    }
+
+    /// Parses a word of `REPLCONF capa`. None if it is another capability.
+    pub(crate) fn from_capability(word: &[u8]) -> Option<AofPosition> {
+        AofPosition::parse(std::str::from_utf8(word).ok()?.strip_prefix(CAPABILITY)?)
+    }
+}
+
+impl fmt::Display for AofPosition {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}@{}", self.offset, self.history)
+    }
+}
+
+impl From<AofPosition> for ResyncRequest {
+    fn from(AofPosition { history, offset }: AofPosition) -> Self {
+        ResyncRequest { history, offset }
+    }
+}
+
+/// The statement of an AOF about its data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Label {
+    /// No statement.
+    #[default]
+    Unknown,
+    /// The data of a trusted primary, even if it has no keys.
+    Primary,
+    /// The data of a replica.
+    Replica(AofPosition),
+}
+
+impl Label {
+    /// The line that gives this label to a file with the label `former`. Empty if they are equal.
+    pub fn line_after(self, former: Label) -> String {
+        match (former, self) {
+            _ if self == former => String::new(),
+            (_, Label::Unknown) => format!("{PREFIX}-\r\n"),
+            (_, Label::Primary) => format!("{PREFIX}primary\r\n"),
+            (Label::Replica(old), Label::Replica(new)) if old.history == new.history => {
+                format!("{PREFIX}{}\r\n", new.offset)
+            }
+            (_, Label::Replica(position)) => format!("{PREFIX}{position}\r\n"),
+        }
+    }
+
+    /// Reads an annotation. Annotations of other kinds have no effect, and a damaged label counts as unknown.
+    pub fn read(&mut self, line: &[u8]) {
+        let Some(text) = line.strip_prefix(PREFIX.as_bytes()) else {
+            return;
+        };
+        let text = std::str::from_utf8(text).unwrap_or_default().trim_end();
+        *self = match (*self, text.parse::<u64>()) {
+            _ if text == "primary" => Label::Primary,
+            (Label::Replica(former), Ok(offset)) => Label::Replica(AofPosition {
+                offset: ReplicationOffset(offset),
+                ..former
+            }),
+            _ => AofPosition::parse(text).map_or(Label::Unknown, Label::Replica),
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn replica(history: u8, offset: u64) -> Label {
+        Label::Replica(AofPosition {
+            history: ReplicationId::from_random([history; 20]),
+            offset: ReplicationOffset(offset),
+        })
+    }
+
+    #[test]
+    fn each_label_is_read_back_after_each_other() {
+        let labels = [
+            Label::Unknown,
+            Label::Primary,
+            replica(1, 5),
+            replica(1, 9),
+            replica(2, 9),
+        ];
+        for former in labels {
+            for label in labels {
+                let mut found = former;
+                found.read(label.line_after(former).as_bytes());
+                found.read(b"#TS:7\r\n");
+                assert_eq!(found, label, "after {former:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_offset_after_a_damaged_label_has_no_history() {
+        let mut label = replica(1, 5);
+        for line in ["#DATA:7@short\r\n", "#DATA:9\r\n"] {
+            label.read(line.as_bytes());
+            assert_eq!(label, Label::Unknown);
+        }
+    }
+}
