@@ -76,11 +76,16 @@ impl ReplicationId {
         self
     }
 
+    /// True if both histories have one origin, so that their offsets count from the same start.
+    pub fn is_related_to(&self, other: ReplicationId) -> bool {
+        self.0.0[FAMILY] == other.0.0[FAMILY]
+    }
+
     /// True if both histories have one origin, and more restarts and failovers have led to this one.
     pub fn is_later_than(&self, other: ReplicationId) -> bool {
         let generations = self.generation().zip(other.generation());
         let distance = generations.map_or(0, |(own, other)| own.wrapping_sub(other));
-        self.0.0[FAMILY] == other.0.0[FAMILY] && (1..=u16::MAX / 2).contains(&distance)
+        self.is_related_to(other) && (1..=u16::MAX / 2).contains(&distance)
     }
 
     fn generation(&self) -> Option<u16> {

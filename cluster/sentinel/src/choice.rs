@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::fmt;
 
+use replication::ReplicationId;
 use replication::members::{GIVE_UP, Report, Unelectable};
 
 use super::context::Context;
@@ -238,6 +239,16 @@ impl Group {
         (self.is_stale(replica) && may_return && left > 0).then_some(Obstacle::Stale(left))
     }
 
+    /// The offset of the AOF from which a replica has restarted, if it is comparable with the offsets of the primary's history.
+    fn aof_offset(&self, replica: &Server) -> Option<u64> {
+        let position = replica.aof_position?;
+        let history = ReplicationId::parse(self.primary.history.as_ref()?.as_bytes())?;
+        position
+            .history
+            .is_related_to(history)
+            .then_some(position.offset.0)
+    }
+
     /// Order of suitable replicas, the best one first: not blank, not stale, lowest priority, most data, smallest run id.
     fn rank(&self, replica: &Server) -> impl Ord + use<> {
         let run_id = replica.run_id.as_ref().map(|id| id.to_ascii_lowercase());
@@ -245,7 +256,7 @@ impl Group {
             replica.is_blank(),
             self.is_stale(replica),
             replica.priority,
-            Reverse(replica.offset),
+            Reverse(replica.offset.max(self.aof_offset(replica).unwrap_or(0))),
             run_id.is_none(),
             run_id,
         )

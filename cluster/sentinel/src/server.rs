@@ -2,6 +2,7 @@
 
 use data::time::SteadyMillis;
 use replication::members::Report;
+use replication::restart::AofPosition;
 
 use super::access::Access;
 use super::address::Address;
@@ -108,6 +109,8 @@ pub(super) struct Server {
     pub(super) link_down: i64,
     pub(super) priority: i64,
     pub(super) offset: u64,
+    /// Position of the data that a replica has loaded from its AOF. It has no offset until its next full sync.
+    pub(super) aof_position: Option<AofPosition>,
     /// End of the stream of a primary.
     pub(super) written: u64,
     /// Set until this replica has the writes that it has missed.
@@ -175,6 +178,7 @@ impl Server {
             link_down: 0,
             priority: DEFAULT_PRIORITY,
             offset: 0,
+            aof_position: None,
             written: 0,
             absence: None,
             is_announced: true,
@@ -302,6 +306,7 @@ impl Server {
         self.is_link_up = info.is_link_up.unwrap_or(self.is_link_up);
         self.priority = info.priority.unwrap_or(self.priority);
         self.offset = info.offset.unwrap_or(self.offset);
+        self.aof_position = info.aof_position;
         self.is_announced = info.is_announced.unwrap_or(self.is_announced);
     }
 

@@ -446,6 +446,12 @@ fn the_aof_of_a_restarted_replica_outdates_an_older_snapshot() {
     let mut pair = pair_with_aof_on_replica("newer-aof");
     until("a snapshot is saved", || say(&pair.primary, "SAVE").is_ok());
     assert_restarted_replica_keeps_a_write(&mut pair);
+    let position = info(
+        &mut connect(pair.replica.address()),
+        "replication",
+        "slave_aof_position",
+    );
+    assert!(position.contains('@'), "{position}");
     // The position outlasts a rewrite without a link.
     rewrite_aof(&pair.replica);
     pair.primary.kill();

@@ -160,6 +160,20 @@ fn an_outdated_primary_is_replaced_at_once_by_a_replica_with_data() {
 }
 
 #[test]
+fn the_position_of_an_aof_counts_only_in_a_related_history() {
+    let related = "slave_aof_position:90@aaaaaaaaaaaaaaaa111111111111111111111111\r\n";
+    let unrelated = "slave_aof_position:90@bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb\r\n";
+    for (lines, promoted) in [(related, REPLICAS[1]), (unrelated, REPLICAS[0])] {
+        let mut world = alone("master_replid:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n");
+        world.fake(REPLICAS[0]).offset = 50;
+        world.fake(REPLICAS[1]).lines = lines;
+        world.kill(PRIMARY);
+        world.run(5000);
+        assert_eq!(world.primary(), promoted);
+    }
+}
+
+#[test]
 fn a_silent_address_does_not_delay_the_other_replicas() {
     for down_after in [1000, 30_000] {
         let mut world = alone("");

@@ -27,6 +27,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         false => state.guard.claimants(),
     };
     let is_outdated = !restart_claims.is_empty();
+    let aof_position = state.guard.source().aof_position();
     let mut claimants = state.members.ahead();
     claimants.extend(restart_claims);
     let primary = state.primary();
@@ -65,6 +66,14 @@ pub(super) fn write(report: &Report, text: &mut Text) {
             text.line("announced_host", host.as_bytes().escape_ascii());
         }
         text.switch("master_outdated", is_outdated);
+        // Sentinels must not prefer data that a full sync is about to replace.
+        let is_related = state
+            .following
+            .report()
+            .is_some_and(|link| !link.is_unrelated);
+        if let Some(position) = aof_position.filter(|_| is_related) {
+            text.line("slave_aof_position", position.to_string());
+        }
     }
     if let Some((counted, member)) = member {
         text.switch("member_elected", counted.is_some());
