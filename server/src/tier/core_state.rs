@@ -192,6 +192,7 @@ impl CoreTier {
             timeout: settings.tier.read_timeout.into(),
             is_always: settings.tier.always,
             memory: Fill::of(used, max_memory),
+            holds_writes: process.storage.tier.holds_writes(),
             files,
             is_exhausted: trouble == Some(Trouble::KeysFillMemory),
             is_stuck: is_failing || trouble == Some(Trouble::Full),

@@ -732,3 +732,36 @@ fn idle_readers_of_streams_cause_no_evictions() {
     assert_eq!(count(client, "stats", "evicted_keys"), 0);
     drop(readers);
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn writers_go_on_if_only_values_with_blocked_readers_can_leave() {
+    let server = Server::with_options(2, &options(&[]));
+    let client = &mut connect(&server);
+    assert!(ask(client, "CONFIG SET maxmemory 1gb").is_ok());
+    // So many that one slice of offloading frees less than a percent of them.
+    let streams = 0..5 * KEYS;
+    for_each(client, streams.clone(), |stream| {
+        format!("XADD {stream} 1 f {}", value(stream))
+    });
+    let names = Vec::from_iter(streams.map(|stream| stream.to_string()));
+    let mut readers = Vec::new();
+    for names in names.chunks(1024) {
+        let mut reader = TcpStream::connect(server.address()).expect("the server runs");
+        let ids = " $".repeat(names.len());
+        let request = format!("XREAD BLOCK 0 STREAMS {}{ids}\r\n", names.join(" "));
+        reader
+            .write_all(request.as_bytes())
+            .expect("the server reads");
+        readers.push(reader);
+    }
+    until("all readers wait", || {
+        count(client, "clients", "blocked_clients") == readers.len() as u64
+    });
+    let used = count(client, "memory", "used_memory_data");
+    for percent in (85..95).rev() {
+        let limit = used / 100 * percent;
+        assert!(ask(client, &format!("CONFIG SET maxmemory {limit}")).is_ok());
+        assert!(ask(client, "SET key value").is_ok());
+    }
+}

@@ -77,6 +77,8 @@ pub struct Policy {
     pub is_always: bool,
     /// Use of memory.
     pub memory: Fill,
+    /// True while writers wait for memory. That lasts until its use is a little below the limit.
+    pub holds_writes: bool,
     /// Use of `tier-max-size`.
     pub files: Fill,
     /// True while values can't leave memory, as a disk is full or failing.

@@ -228,7 +228,8 @@ impl Tier {
         };
         self.hand.movable += bytes as u64;
         // Serving a blocked client may stop the core for a read, so its values leave last.
-        if (self.policy.memory != Fill::Exceeded || self.policy.is_always) && is_awaited() {
+        let is_urgent = self.policy.memory == Fill::Exceeded || self.policy.holds_writes;
+        if (!is_urgent || self.policy.is_always) && is_awaited() {
             return false;
         }
         let coldness = coldness(entry.access(), limits, now);
