@@ -1,8 +1,8 @@
-// BullMQ with one producer and four workers, on the queue that the argument names. See ../src/job_queue.rs.
+// BullMQ with one producer. The arguments are the name of the queue, and the number of workers. See ../src/job_queue.rs.
 import { createInterface } from 'node:readline';
 import { Queue, Worker } from 'bullmq';
 
-const WORKERS = 4;
+const WORKERS = Number(process.argv[3] ?? 4);
 const CONCURRENCY = 25;
 // Jobs that are added together.
 const BATCH = 100;

@@ -1,4 +1,6 @@
-"""RQ with two workers. Each job runs in a new process with a new connection, as is RQ's default."""
+"""RQ with as many workers as the argument says. Each job runs in a new process with a new connection, as is RQ's default."""
+
+import sys
 
 from redis import Redis
 from rq import Queue, Worker
@@ -11,4 +13,4 @@ def work():
 
 
 queue = Queue(connection=Redis.from_url(producer.URL))
-producer.run(work, 2, lambda number: queue.enqueue(producer.echo, number))
+producer.run(work, int(sys.argv[1]), lambda number: queue.enqueue(producer.echo, number))

@@ -5,6 +5,7 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
+use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -71,14 +72,26 @@ impl JobQueue {
     /// # Errors
     /// The program can't be started.
     pub fn start(program: &Program, server: &Running) -> Result<Self, Failure> {
+        JobQueue::start_by(server.address, program, server)
+    }
+
+    /// As [`JobQueue::start`], for a program that reaches the server by a proxy at this address.
+    ///
+    /// # Errors
+    /// The program can't be started.
+    pub fn start_by(
+        address: SocketAddr,
+        program: &Program,
+        server: &Running,
+    ) -> Result<Self, Failure> {
         // Workers become children of this process when their parent is killed. So it can wait for them, and learns their time.
         set_child_subreaper(Some(getpid()))?;
         let (ours, theirs) = UnixStream::pair()?;
         ours.set_read_timeout(Some(TIMEOUT))?;
         let log = server.folder().join("job-queue.log");
         let child = command(program.command)
-            .env("REDIS_HOST", server.address.ip().to_string())
-            .env("REDIS_PORT", server.address.port().to_string())
+            .env("REDIS_HOST", address.ip().to_string())
+            .env("REDIS_PORT", address.port().to_string())
             .stdin(OwnedFd::from(theirs.try_clone()?))
             .stdout(OwnedFd::from(theirs))
             .stderr(File::create(&log)?)

@@ -16,6 +16,7 @@ pub mod paced;
 pub mod pipelines;
 pub mod processors;
 pub mod redis_benchmark;
+pub mod replay;
 pub mod replies;
 pub mod running;
 pub mod sample;

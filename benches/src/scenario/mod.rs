@@ -94,6 +94,8 @@ pub enum Scenario {
     Messages,
     /// Latency of GET beside a saturated job queue, with remote clients.
     Neighbour,
+    /// Processor time of a job while copies of a recorded job queue saturate the server.
+    Saturated,
     /// Cost of TLS for requests, connections and other clients.
     Tls,
     /// Processor time for the requests of memtier_benchmark as a remote client.
@@ -176,12 +178,13 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 44] = [
+    pub const ALL: [Scenario; 45] = [
         Scenario::Applications,
         Scenario::Logged,
         Scenario::Scaling,
         Scenario::Messages,
         Scenario::Neighbour,
+        Scenario::Saturated,
         Scenario::Tls,
         Scenario::Memtier,
         Scenario::Counts,
@@ -231,6 +234,7 @@ impl Scenario {
             Scenario::Scaling => "scaling",
             Scenario::Messages => "messages",
             Scenario::Neighbour => "neighbour",
+            Scenario::Saturated => "saturated",
             Scenario::Tls => "tls",
             Scenario::Memtier => "memtier",
             Scenario::Counts => "counts",
@@ -284,6 +288,7 @@ impl Scenario {
             Scenario::Scaling => applications::run_scaling(plan),
             Scenario::Messages => applications::run_messages(plan),
             Scenario::Neighbour => applications::run_neighbour(plan),
+            Scenario::Saturated => applications::run_saturated(plan),
             Scenario::Tls => applications::run_tls(plan),
             Scenario::Memtier => applications::run_memtier(plan),
             Scenario::Counts => applications::run_counts(plan),

@@ -5,6 +5,7 @@ mod counts;
 mod many_shards;
 mod neighbour;
 mod rows;
+mod saturated;
 mod settings;
 mod subscribers;
 mod testbed;
@@ -66,6 +67,11 @@ pub(super) fn run_scaling(plan: &Plan) -> Result<Table, Failure> {
 /// The scenario `neighbour`.
 pub(super) fn run_neighbour(plan: &Plan) -> Result<Table, Failure> {
     remotely(plan, "neighbour", neighbour::run)
+}
+
+/// The scenario `saturated`.
+pub(super) fn run_saturated(plan: &Plan) -> Result<Table, Failure> {
+    remotely(plan, "saturated", saturated::run)
 }
 
 /// The scenario `tls`.

@@ -236,47 +236,82 @@ pub(super) const APPLICATIONS: &[Row] = &[
         name: "sidekiq",
         title: "Sidekiq, a job",
         work: Work::Jobs(Program {
-            command: &[
-                "sidekiq",
-                "--require",
-                "./sidekiq_jobs.rb",
-                "--concurrency",
-                "10",
-                "-q",
-                "critical",
-                "-q",
-                "default",
-                "-q",
-                "low",
-            ],
-            version: &["sidekiq", "--version"],
+            command: &sidekiq("10"),
+            version: SIDEKIQ_VERSION,
         }),
     },
-    Row {
-        name: "celery",
-        title: "Celery, a job",
-        work: Work::Jobs(Program {
-            command: &["venv/bin/python", "-B", "celery_jobs.py"],
-            version: &[
-                "venv/bin/python",
-                "-c",
-                "import celery; print('Celery', celery.__version__)",
-            ],
-        }),
-    },
+    CELERY,
     Row {
         name: "rq",
         title: "RQ, a job",
         work: Work::Jobs(Program {
-            command: &["venv/bin/python", "-B", "rq_jobs.py"],
-            version: &[
-                "venv/bin/python",
-                "-c",
-                "import rq; print('RQ', rq.VERSION)",
-            ],
+            command: &["venv/bin/python", "-B", "rq_jobs.py", "2"],
+            version: RQ_VERSION,
         }),
     },
 ];
+
+/// The job queues with only one connection that waits for jobs, as a replay needs.
+pub(super) const RECORDED: &[Row] = &[
+    Row {
+        name: "bullmq",
+        title: "BullMQ, a job",
+        work: Work::Jobs(Program {
+            command: &["node", "bullmq.mjs", "jobs", "1"],
+            version: BULLMQ_VERSION,
+        }),
+    },
+    Row {
+        name: "sidekiq",
+        title: "Sidekiq, a job",
+        work: Work::Jobs(Program {
+            command: &sidekiq("1"),
+            version: SIDEKIQ_VERSION,
+        }),
+    },
+    CELERY,
+    Row {
+        name: "rq",
+        title: "RQ, a job",
+        work: Work::Jobs(Program {
+            command: &["venv/bin/python", "-B", "rq_jobs.py", "1"],
+            version: RQ_VERSION,
+        }),
+    },
+];
+
+const CELERY: Row = Row {
+    name: "celery",
+    title: "Celery, a job",
+    work: Work::Jobs(Program {
+        command: &["venv/bin/python", "-B", "celery_jobs.py"],
+        version: &[
+            "venv/bin/python",
+            "-c",
+            "import celery; print('Celery', celery.__version__)",
+        ],
+    }),
+};
+
+const RQ_VERSION: &[&str] = &[
+    "venv/bin/python",
+    "-c",
+    "import rq; print('RQ', rq.VERSION)",
+];
+const SIDEKIQ_VERSION: &[&str] = &["sidekiq", "--version"];
+
+const fn sidekiq(threads: &'static str) -> [&'static str; 8] {
+    [
+        "sidekiq",
+        "--require",
+        "./sidekiq_jobs.rb",
+        "--concurrency",
+        threads,
+        "--queue=critical",
+        "--queue=default",
+        "--queue=low",
+    ]
+}
 
 const fn publish(pipeline: usize, subscribers: usize) -> Work {
     Work::Commands(Commands {
