@@ -11,8 +11,6 @@ pub struct Limits {
     /// DEBUG QUICKLIST-PACKED-THRESHOLD: minimum size in bytes of a list element that gets a node of its own. 0 applies
     /// `list_max_listpack_size` instead. A configuration change keeps the value.
     pub list_packed_threshold: u32,
-    /// `list-compress-depth`: has no effect, because lists are never compressed.
-    pub list_compress_depth: u32,
     /// `hash-max-listpack-entries`: maximum number of fields in a hash that is a listpack.
     pub hash_max_listpack_entries: u64,
     /// `hash-max-listpack-value`: maximum length in bytes of fields and values in such a hash.
@@ -42,7 +40,6 @@ impl Default for Limits {
         Limits {
             list_max_listpack_size: -2,
             list_packed_threshold: 0,
-            list_compress_depth: 0,
             hash_max_listpack_entries: 512,
             hash_max_listpack_value: 64,
             set_max_intset_entries: 512,

@@ -48,8 +48,13 @@ Parameters, with their defaults:
 pub fn reference() -> String {
     let (default, mut text, mut topic) = (Settings::default(), String::new(), "");
     let mut ignored = OrderedMap::<&str, Vec<String>>::new();
+    let mut refused = String::new();
     for row in catalogue::rows().filter(|row| row.place.0 != "testing") {
         if let Effect::Ignored(why) = row.effect {
+            if row.marks.has(Marks::ONLY_DEFAULT) {
+                refused += &format!("- `{}`: {why}.\n", row.name);
+                continue;
+            }
             ignored
                 .entry(why)
                 .or_default()
@@ -85,7 +90,7 @@ pub fn reference() -> String {
             .iter()
             .map(|(why, names)| format!("- {}: {why}.\n", names.join(", "))),
     );
-    text
+    text + "\n## Accepted only when turned off\n\nAny other value stops the start.\n\n" + &refused
 }
 
 fn about(row: &Parameter) -> String {
@@ -120,6 +125,9 @@ fn entry(row: &Parameter, default: &Settings) -> String {
     let value = default_of(row, default);
     let effect = match row.effect {
         Effect::Acts => String::new(),
+        Effect::Ignored(why) if row.marks.has(Marks::ONLY_DEFAULT) => {
+            format!(" Any other value is refused: {why}.")
+        }
         Effect::Ignored(why) => format!(" Accepted without effect: {why}."),
     };
     format!(

@@ -29,6 +29,8 @@ impl Marks {
     pub const OWN: Self = Self(1 << 7);
     /// Unknown to newer versions of Redis and to Valkey, too. Includes [`Marks::OWN`].
     pub const DARTER: Self = Self(1 << 8).and(Self::OWN);
+    /// Turns on a feature that is missing, so its type accepts only the default.
+    pub(crate) const ONLY_DEFAULT: Self = Self(1 << 9);
 
     /// Union of both sets.
     pub const fn and(self, other: Self) -> Self {

@@ -75,7 +75,6 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         values: data::limits::Limits {
             list_max_listpack_size: sizes.list_max_listpack_size,
             list_packed_threshold: 0,
-            list_compress_depth: sizes.list_compress_depth,
             hash_max_listpack_entries: sizes.hash_max_listpack_entries,
             hash_max_listpack_value: sizes.hash_max_listpack_value,
             set_max_intset_entries: sizes.set_max_intset_entries,

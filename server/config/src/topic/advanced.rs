@@ -42,7 +42,7 @@ topic! {
         list_max_listpack_size: i32 = -2, "list-max-listpack-size" / "list-max-ziplist-size",
             Kind::Integer(i32::MIN as i128, i32::MAX as i128);
         /// Number of nodes at each end of a list that stay uncompressed; 0 disables compression.
-        list_compress_depth: u32 = 0, "list-compress-depth", NATURAL;
+        list_compress_depth: u32 = 0, "list-compress-depth", NATURAL, ignored "lists are not compressed; see tier-dir";
         /// Largest number of members in a set of integers with compact encoding.
         set_max_intset_entries: u64 = 512, "set-max-intset-entries", WIDE_NATURAL;
         /// Largest number of members in any other set with compact encoding.
@@ -92,7 +92,7 @@ topic! {
         /// The second argument of IGNORE for such a series.
         ts_ignored_value: Difference = Difference(0.0), "ts-ignore-max-val-diff", Kind::Special("number from 0 on"), [OWN];
         /// Rules that each new time series gets. Only an empty value is accepted.
-        ts_compaction_policy: NoRules = NoRules, "ts-compaction-policy", Kind::Special("empty"), [OWN], ignored "rules are created by TS.CREATERULE";
+        ts_compaction_policy: NoRules = NoRules, "ts-compaction-policy", Kind::Special("empty"), [OWN | ONLY_DEFAULT], ignored "rules are created by TS.CREATERULE";
         /// Threads for queries over the time series of a cluster.
         ts_threads: u8 = 3, "ts-num-threads", Kind::Integer(1, 16), [OWN], ignored "a query runs on the core of its client";
         /// Uses idle time to resize hash tables.

@@ -33,7 +33,7 @@ macro_rules! unread {
             /// Parameters of newer servers without effect.
             pub struct Newer in newer {
                 /// Port for RDMA.
-                rdma_port: Off = Off("0"), "rdma-port", Kind::Text, [HIDDEN], ignored MISSING;
+                rdma_port: Off = Off("0"), "rdma-port", Kind::Text, [HIDDEN | ONLY_DEFAULT], ignored MISSING;
                 /// Addresses for RDMA.
                 rdma_bind: Addresses = Addresses(Vec::new()), "rdma-bind", Kind::Text, [HIDDEN | MULTI], ignored MISSING;
                 $($(
