@@ -9,8 +9,8 @@ apt_home=$tools/apt
 source tests/runner/apt.sh
 export UNPACKED=$tools/debian PATH=$tools/bin:$PATH:/usr/sbin:/sbin
 
-installed=(dpkg-dev openssl iproute2 python3 tcl tcl-tls nodejs npm)
-unpacked=(memcached libmemcached-tools python3-pylibmc python3-pymemcache python3-pip-whl nftables procps shellcheck
+installed=(curl dpkg-dev openssl iproute2 python3 tcl tcl-tls nodejs npm)
+unpacked=(memcached libmemcached-tools python3-pylibmc python3-pymemcache python3-redis python3-pip-whl nftables procps shellcheck
     podman runc conmon netavark golang-github-containers-common)
 programs=(memcached memccapable nft ps pgrep kill sysctl podman runc conmon shellcheck)
 

@@ -1,4 +1,6 @@
 //! Memory other than data stays within its budgets, and ordinary programs don't notice them.
+//!
+//! A longer run: `BUDGETS_ROUNDS=100 BUDGETS_SEED=2`.
 
 use std::process::Command;
 

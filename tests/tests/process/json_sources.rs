@@ -1,4 +1,6 @@
 //! JSON writes that valkey-json and RedisJSON have recorded, in AOFs and from a scripted primary.
+//!
+//! A longer run: `FUZZ_ITERATIONS=200000`.
 
 use std::fs;
 

@@ -1,5 +1,7 @@
 //! Commands from a primary or an append-only file that this server can't run: none is skipped, acknowledged, or causes a panic.
 //! A scripted primary stands for later versions of Redis.
+//!
+//! A longer run: `FUZZ_ROUNDS=1000 FUZZ_SEED=2`.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

@@ -4,6 +4,8 @@
 //!
 //! `DARTER` names the binary (default: the one beside this test), `REAL_SECONDS` sets the duration of the writes before the
 //! primary is killed.
+//!
+//! A longer run: `REAL_ROUNDS=20`.
 
 use std::net::SocketAddr;
 use std::ops::RangeBounds;

@@ -1,4 +1,6 @@
 //! Resident memory of a saturated server with default settings: it keeps to the manual's formula, and follows the data.
+//!
+//! `FUZZ_SEED` draws other sizes.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

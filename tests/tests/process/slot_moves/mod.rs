@@ -1,4 +1,6 @@
 //! Atomic moves of slots between real servers. The slot of `{b}` moves; `{c}` stays on the source.
+//!
+//! `REAL_SECONDS`, `REAL_REST_MICROS` and `SIM_SEED` change the runs under writers and kills.
 
 mod full_node;
 pub(crate) mod nodes;

@@ -1,4 +1,6 @@
 //! The tools say only what they have proved: behind load balancers, on busy servers, after kills, and about points in time.
+//!
+//! Longer runs: `FUZZ_ROUNDS=1000 FUZZ_SEED=2`, and `CLUSTER_BACKUPS=200` for the `soak_` test.
 
 mod balancer;
 mod behind_balancers;
