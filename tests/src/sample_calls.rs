@@ -63,6 +63,8 @@ fn sample(arguments: &[Argument], keys: &mut Vec<String>) -> String {
                 keys[keys.len() - 1].clone()
             }
             ArgumentKind::PureToken => String::new(),
+            // With a type, FT.CREATE would index all keys, and so change the work of every later call.
+            ArgumentKind::OneOf(_) if argument.name == "field-type" => String::new(),
             ArgumentKind::OneOf(choices) => sample(&choices[..1], keys),
             ArgumentKind::Block(parts) => sample(parts, keys),
             _ if argument.name == "path" => "$".to_owned(),

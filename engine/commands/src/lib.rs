@@ -20,6 +20,7 @@ mod keyspace_admin;
 mod lending;
 mod list;
 mod long_reply;
+mod notation;
 mod search;
 mod series;
 mod set;

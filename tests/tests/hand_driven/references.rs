@@ -10,6 +10,8 @@ use engine::command::table::{CommandId, table};
 
 /// Ends the part of a page that is written by hand.
 const MARK: &str = "<!-- The rest is generated: UPDATE_DOCS=1 cargo test --workspace --test hand_driven references -->\n";
+/// A repeatable argument of more bytes than this is written only once, as `<argument> ...`.
+const MAX_REPEATED_BYTES: usize = 100;
 
 fn check(page: &str, generated: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -39,10 +41,18 @@ fn syntax(argument: &Argument) -> String {
         _ => argument.display_text.to_owned(),
     };
     let once = format!("{} {value}", argument.token).trim().to_owned();
-    let text = match argument.multiple {
-        true if argument.multiple_token => format!("{once} [{once} ...]"),
-        true => format!("{once} [{value} ...]"),
-        false => once,
+    let text = if !argument.multiple {
+        once
+    } else if argument.multiple_token {
+        format!("{once} [{once} ...]")
+    } else if value.len() <= MAX_REPEATED_BYTES {
+        format!("{once} [{value} ...]")
+    } else if matches!(argument.kind, ArgumentKind::OneOf(_)) {
+        format!("{once} ...")
+    } else {
+        format!("{} <{value}> ...", argument.token)
+            .trim()
+            .to_owned()
     };
     if argument.optional {
         format!("[{text}]")

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use search::schema::{Catalog, Change, Definition, Index, Origin, Verb};
 
 use super::deletion::{delete_all, drop_with_documents};
-use super::{INDEX, OPTIONS, Use, check_access, docs, node_row, row, speaks_for_all, text};
+use super::{INDEX, OPTIONS, Use, check_access, docs, node_row, row, speaks_for_all, syntax, text};
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
@@ -19,7 +19,6 @@ use search::schema::find_verb;
 
 const DEFINES: Flags = Flags::WRITE.union(Flags::DEFINES_INDEX);
 const GROWS: Flags = DEFINES.union(Flags::DENYOOM);
-const FIELDS: Argument = text("field-and-options").multiple();
 const NO_TEMPORARY: CommandError =
     CommandError::new("ERR TEMPORARY is not supported with several primaries");
 const SCANS: &str = "O(N) for N existing keys, in the background";
@@ -65,7 +64,7 @@ pub(super) const CREATE: Command = defining!(
     docs(
         SCANS,
         "Creates a search index over hashes or JSON documents",
-        &[INDEX, OPTIONS, FIELDS.token("SCHEMA")]
+        syntax::CREATE
     )
 );
 
@@ -74,16 +73,7 @@ pub(super) const ALTER: Command = defining!(
     Verb::Alter,
     Arity::AtLeast(6),
     GROWS,
-    docs(
-        SCANS,
-        "Adds fields to a search index",
-        &[
-            INDEX,
-            Argument::word("skipinitialscan", "SKIPINITIALSCAN").optional(),
-            Argument::word("schema", "SCHEMA"),
-            FIELDS.token("ADD")
-        ]
-    )
+    docs(SCANS, "Adds fields to a search index", syntax::ALTER)
 );
 
 pub(super) const DROPINDEX: Command = defining!(
@@ -156,7 +146,12 @@ pub(super) const SYNUPDATE: Command = defining!(
     docs(
         "O(log N) for each word",
         "Adds words to a group of synonyms",
-        &[INDEX, text("group"), text("word").multiple()]
+        &[
+            INDEX,
+            text("group"),
+            syntax::SKIPINITIALSCAN,
+            text("word").multiple()
+        ]
     )
 );
 

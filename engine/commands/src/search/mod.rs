@@ -7,13 +7,15 @@ mod documents;
 mod query_task;
 mod read;
 mod suggestions;
+mod syntax;
 
 use search::schema::Definition;
 
+use crate::notation::text;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::Head;
-use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::command::spec::{Argument, Arity, Command, Docs, Run};
 use engine::command::traits::Traits;
 use engine::key::partition::Partition;
 use engine::resp::args::Args;
@@ -62,10 +64,6 @@ pub(super) const FAMILY: &[&Command] = &[
 
 const INDEX: Argument = text("index");
 const OPTIONS: Argument = text("option").optional().multiple();
-
-const fn text(name: &'static str) -> Argument {
-    Argument::new(name, ArgumentKind::String)
-}
 
 const fn docs(
     complexity: &'static str,

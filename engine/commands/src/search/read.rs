@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use search::{Edition, Plan, Query, Request, SharedIndex, Start};
 
-use super::{INDEX, OPTIONS, Use, check_access, denied_prefix, docs, node_row, row, text};
+use super::{INDEX, OPTIONS, Use, check_access, denied_prefix, docs, node_row, row, syntax, text};
 use engine::command::common_arguments::COUNT;
 use engine::command::error::CommandResult;
 use engine::command::error::{CommandError, printed};
@@ -16,7 +16,6 @@ use engine::resp::args::Args;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 
-const QUERY: &[Argument] = &[INDEX, text("query"), OPTIONS];
 const CURSOR_ID: Argument = Argument::new("cursor", ArgumentKind::Integer);
 const IN_STEPS: &str = "O(N) for N documents examined, in steps";
 
@@ -41,7 +40,11 @@ pub(super) const SEARCH: Command = reading(
     "ft.search",
     Arity::AtLeast(3),
     query!(|context, args| begin(Request::Search, context, args)),
-    docs(IN_STEPS, "Finds documents in a search index", QUERY),
+    docs(
+        IN_STEPS,
+        "Finds documents in a search index",
+        syntax::SEARCH,
+    ),
 );
 
 pub(super) const AGGREGATE: Command = reading(
@@ -51,7 +54,7 @@ pub(super) const AGGREGATE: Command = reading(
     docs(
         IN_STEPS,
         "Computes, groups and sorts the documents that a query finds",
-        QUERY,
+        syntax::AGGREGATE,
     ),
 )
 .in_category(Acl::FAST);
@@ -63,13 +66,7 @@ pub(super) const HYBRID: Command = reading(
     docs(
         IN_STEPS,
         "Fuses the rankings of a text search and a vector search",
-        &[
-            INDEX,
-            text("query").token("SEARCH"),
-            text("field").token("VSIM"),
-            text("vector"),
-            OPTIONS,
-        ],
+        syntax::HYBRID,
     ),
 );
 
@@ -80,12 +77,7 @@ pub(super) const PROFILE: Command = reading(
     docs(
         IN_STEPS,
         "Runs a query, and reports its plan and its duration",
-        &[
-            INDEX,
-            text("command"),
-            text("query").token("QUERY"),
-            OPTIONS,
-        ],
+        syntax::PROFILE,
     ),
 );
 
@@ -119,7 +111,7 @@ pub(super) const SPELLCHECK: Command = reading(
     docs(
         "O(N) for N similar words, in steps",
         "Suggests words for those of a query that no document has",
-        QUERY,
+        syntax::SPELLCHECK,
     ),
 );
 
@@ -191,7 +183,7 @@ pub(super) const EXPLAIN: Command = reading(
         plan(Request::Search, context, args)
             .map(|it| reply.bulk((it.explain().join("\n") + "\n").as_bytes()))
     }),
-    docs("O(1)", "Shows how a query is understood", QUERY),
+    docs("O(1)", "Shows how a query is understood", syntax::EXPLAIN),
 );
 
 pub(super) const EXPLAINCLI: Command = reading(
@@ -201,7 +193,7 @@ pub(super) const EXPLAINCLI: Command = reading(
     docs(
         "O(1)",
         "Shows how a query is understood, line by line",
-        QUERY,
+        syntax::EXPLAIN,
     ),
 );
 

@@ -51,7 +51,7 @@ pub(super) const ADD: Command = row(
     docs(
         PER_RULE,
         "Adds a sample to a time series, which it creates if needed",
-        &[KEY, TIME, VALUE, OPTIONS],
+        syntax::ADD,
     ),
 );
 
@@ -100,7 +100,7 @@ pub(super) const INCRBY: Command = row(
     docs(
         PER_RULE,
         "Adds a sample that exceeds the newest one by an amount",
-        &[KEY, VALUE, OPTIONS],
+        syntax::INCREMENT,
     ),
 );
 
@@ -117,7 +117,7 @@ pub(super) const DECRBY: Command = row(
     docs(
         PER_RULE,
         "Adds a sample that is below the newest one by an amount",
-        &[KEY, VALUE, OPTIONS],
+        syntax::INCREMENT,
     ),
 );
 

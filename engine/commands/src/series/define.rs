@@ -19,11 +19,7 @@ pub(super) const CREATE: Command = row(
     Arity::AtLeast(2),
     WRITES,
     alone!(create),
-    docs(
-        "O(N) for N labels",
-        "Creates a time series",
-        &[KEY, OPTIONS],
-    ),
+    docs("O(N) for N labels", "Creates a time series", syntax::CREATE),
 )
 .in_category(Acl::FAST);
 
@@ -36,7 +32,7 @@ pub(super) const ALTER: Command = row(
     docs(
         "O(N) for N labels",
         "Changes the retention, policies or labels of a time series",
-        &[KEY, OPTIONS],
+        syntax::ALTER,
     ),
 );
 

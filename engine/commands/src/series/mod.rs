@@ -12,7 +12,9 @@ pub(crate) mod related;
 mod selection;
 mod shard_search;
 mod store;
+mod syntax;
 
+use crate::notation::text;
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
@@ -59,10 +61,6 @@ const KEY: Argument = Argument::key();
 const FROM: Argument = text("fromTimestamp");
 const TO: Argument = text("toTimestamp");
 const OPTIONS: Argument = text("option").optional().multiple();
-
-const fn text(name: &'static str) -> Argument {
-    Argument::new(name, ArgumentKind::String)
-}
 
 const fn docs(
     complexity: &'static str,

@@ -8,23 +8,8 @@ use engine::series::filter::Filter;
 use engine::series::options::{Request, Wanted};
 use engine::series::range::Direction;
 
-const FILTER: Argument = text("filterExpr").multiple();
 const PER_SERIES: &str = "O(N) for N series, in steps";
 const PER_SAMPLE: &str = "O(N) for N samples, in steps";
-const RANGE_ARGUMENTS: &[Argument] = &[
-    FROM,
-    TO,
-    OPTIONS,
-    FILTER.token("FILTER"),
-    Argument::new(
-        "grouping",
-        ArgumentKind::Block(&[
-            text("label").token("GROUPBY"),
-            text("reducer").token("REDUCE"),
-        ]),
-    )
-    .optional(),
-];
 
 /// The row of a query that `$parse` reads.
 macro_rules! query {
@@ -58,7 +43,7 @@ pub(super) const MGET: Command = query!(
     docs(
         PER_SERIES,
         "Returns the newest samples of the time series with certain labels",
-        &[OPTIONS, FILTER.token("FILTER")],
+        syntax::MGET,
     ),
 );
 
@@ -70,7 +55,7 @@ pub(super) const MRANGE: Command = query!(
     docs(
         PER_SAMPLE,
         "Returns or aggregates a range of the time series with certain labels",
-        RANGE_ARGUMENTS,
+        syntax::MRANGE,
     ),
 );
 
@@ -82,7 +67,7 @@ pub(super) const MREVRANGE: Command = query!(
     docs(
         PER_SAMPLE,
         "Returns or aggregates a range of the time series with certain labels, newest first",
-        RANGE_ARGUMENTS,
+        syntax::MRANGE,
     ),
 );
 
@@ -94,7 +79,7 @@ pub(super) const QUERYINDEX: Command = query!(
     docs(
         PER_SERIES,
         "Returns the keys of the time series with certain labels",
-        &[FILTER],
+        &[syntax::CONDITIONS],
     ),
 );
 

@@ -71,7 +71,7 @@ pub(super) const RANGE: Command = row(
     docs(
         "O(N) for N samples, in steps",
         "Returns or aggregates a range of a time series",
-        &[KEY, FROM, TO, OPTIONS],
+        syntax::RANGE,
     ),
 );
 
@@ -91,7 +91,7 @@ pub(super) const REVRANGE: Command = row(
     docs(
         "O(N) for N samples, in steps",
         "Returns or aggregates a range of a time series, newest first",
-        &[KEY, FROM, TO, OPTIONS],
+        syntax::RANGE,
     ),
 );
 
