@@ -39,6 +39,16 @@ AWAITED_ROLES = """foreach_redis_id id {
         after 50
     }""" % NEW_ROLES
 
+# Each Sentinel that corrects a server's role also disconnects its clients, but the harness connects again only once.
+INFO_AMONG_SENTINELS = """proc RI {server field} {
+        set disconnections_left [llength $::sentinel_instances]
+        while {[catch {R $server info} reply]} {
+            if {![string match {I/O error*} $reply] || [incr disconnections_left -2] < 0} {error $reply}
+        }
+        get_info_field $reply $field
+    }
+    """
+
 
 def sentinel_program(root, mode, server, theirs):
     """Creates src/redis-sentinel. The program determines its mode from this name."""
@@ -70,7 +80,7 @@ class SentinelRun(InstancesRun):
     def adapt(self, units: pathlib.Path) -> None:
         for number, (name, address) in enumerate(ADDRESSES.items()):
             replace(units / name, [(address, f"127.0.0.1 {self.port + SILENT + number}")])
-        replace(units / "includes/init-tests.tcl", [(NEW_ROLES, AWAITED_ROLES)])
+        replace(units / "includes/init-tests.tcl", [(NEW_ROLES, INFO_AMONG_SENTINELS + AWAITED_ROLES)])
         theirs = shutil.which("redis-server")
         sentinel_program(self.root, self.mode, self.setup.server, theirs)
         server = self.root / "src/redis-server"
