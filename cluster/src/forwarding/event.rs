@@ -90,6 +90,8 @@ pub struct Settings {
     pub tls: Tls,
     /// True if owners delay the replies to writes, as with `replicas-before-reply`.
     pub delays_writes: bool,
+    /// The [`process_number`](super::wire::process_number) of this server.
+    pub process: u64,
 }
 
 impl Settings {

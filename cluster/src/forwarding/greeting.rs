@@ -7,7 +7,7 @@ use replication::ReplicationId;
 
 use super::links::{Failure, Usage};
 use super::wire::is_legacy;
-use super::wire::{text_of, write_words};
+use super::wire::{owner_end, process_number, text_of, write_words};
 use super::{Action, Facts, Forwarder, LinkId, Node};
 
 /// Time in which a new link has to be greeted.
@@ -83,6 +83,7 @@ impl Forwarder {
                 }
                 Some(process) => {
                     (link.origin.process, link.is_legacy) = (process, is_legacy(reply));
+                    link.owner_end = owner_end(reply);
                     Ok(())
                 }
             },
@@ -123,7 +124,7 @@ fn read_welcome(facts: &dyn Facts, node: &Node, is_primary: bool, reply: &[u8]) 
     };
     let text = text_of(reply);
     let mut words = text.split(' ');
-    let process = u64::from_str_radix(words.next()?.get(..16)?, 16).ok()?;
+    let process = process_number(words.next()?)?;
     let history = ReplicationId::parse(words.next()?.as_bytes())?;
     let is_expected = words.next() == address.id.as_ref().map(|id| id.as_str());
     // Without a node's ID, only the stream shows who is meant. A balancer or a name with several

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use engine::time::SteadyMillis;
 
 use super::Tracking;
+use super::abandoned::{AbandonedLinks, OwnerEnd};
 use super::jobs::Job;
 use super::wire::write_words;
 use super::wire::{Frames, write_control};
@@ -88,6 +89,10 @@ pub(super) struct Expected {
 /// A connection to a main port.
 pub(super) struct Link {
     pub(super) origin: Origin,
+    /// None before the greeting, and for a server of an earlier release.
+    pub(super) owner_end: Option<OwnerEnd>,
+    /// The connections that it has named in FORWARD ABANDON since its last refusal.
+    pub(super) abandons: Vec<u64>,
     pub(super) identity: Arc<Identity>,
     pub(super) usage: Usage,
     /// Requests of this tick.
@@ -145,16 +150,31 @@ impl Link {
         self.expected.iter()
     }
 
-    /// Appends a job, after its scripts if their source is given.
+    #[cold]
+    fn write_abandon(&mut self, connection: u64) {
+        if !self.abandons.contains(&connection) {
+            self.abandons.push(connection);
+            let number = connection.to_string();
+            write_words(&mut self.out, &[b"FORWARD", b"ABANDON", number.as_bytes()]);
+        }
+    }
+
+    /// Appends a job, after the end of its client's abandoned links, and after its scripts if their source is given.
     #[inline]
     pub(super) fn write_job(
         &mut self,
         (client, number): (ClientId, u64),
         job: &Job,
+        abandoned: &AbandonedLinks,
         scripts: Option<&dyn Facts>,
         now: SteadyMillis,
     ) {
         let start = self.out.len();
+        if let Some(end) = self.owner_end {
+            for connection in abandoned.connections_of(end.process) {
+                self.write_abandon(connection);
+            }
+        }
         if let Some(facts) = scripts {
             facts.write_scripts(&job.request, &mut self.out);
         }
@@ -203,6 +223,8 @@ impl Link {
     /// Removes all jobs, as none of them will be answered.
     pub(super) fn take_expected(&mut self) -> VecDeque<Expected> {
         (self.bytes, self.queueing_error) = (0, None);
+        // The owner may have skipped these requests.
+        self.abandons.clear();
         std::mem::take(&mut self.expected)
     }
 }
@@ -329,6 +351,8 @@ impl Links {
     fn add(&mut self, id: LinkId, (node, identity): PoolKey, now: SteadyMillis) {
         let link = Link {
             origin: Origin { node, process: 0 },
+            owner_end: None,
+            abandons: Vec::new(),
             identity,
             usage: Usage::Opening(1),
             out: Vec::new(),

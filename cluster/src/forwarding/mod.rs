@@ -14,7 +14,7 @@
 //! 2. No command overtakes an earlier one of its client, if one of them writes: they are under way
 //!    together only on one link, and after a refusal the owner skips the rest of that link.
 //!    Without `plain-ordered` this holds for each server. A write that got UNCERTAIN may run late,
-//!    but only if it had reached its owner.
+//!    but not after a later command of its client on the same server.
 //! 3. Each job ends with one reply, or with its client. Until then exactly one link expects its
 //!    reply, or it waits for its client's next attempt or other jobs.
 //! 4. Commands are written only to a link whose greeting is answered. So a connection that fails
@@ -24,6 +24,7 @@
 //!
 //! The first is asserted where a job is taken back, 2 to 5 by [`Forwarder::assert_invariants`].
 
+mod abandoned;
 mod action;
 mod agenda;
 mod caching;

@@ -104,12 +104,24 @@ impl Forwarder {
                 self.take_refusal(id, Refusal::parse(reply), facts, out)
             }
             _ => {
-                let Some(Expected { client, job, .. }) = link.count_reply() else {
+                let Some(Expected {
+                    client,
+                    job,
+                    sent_at,
+                    ..
+                }) = link.count_reply()
+                else {
                     if reply.starts_with(b"-") {
                         link.queueing_error.get_or_insert_with(|| text_of(reply));
                     }
                     return;
                 };
+                if !link.abandons.is_empty()
+                    && let Some(end) = link.owner_end
+                    && let Some(client) = self.clients.get_mut(client)
+                {
+                    client.writes.abandoned.confirm(end.process, sent_at);
+                }
                 // The client has seen QUEUED in place of that error.
                 let outcome = match link.queueing_error.take() {
                     Some(why) if reply.starts_with(b"-EXECABORT") => Outcome::made(error_reply(
@@ -284,6 +296,7 @@ impl Forwarder {
             return;
         };
         let (why, jobs) = (format!("{}: {why}", link.origin.node), link.take_expected());
+        let owner_end = link.owner_end;
         match link.usage {
             Usage::Opening(_) => return self.end_opening(id, Err(Failure::passing(why)), out),
             Usage::Feed => {
@@ -323,6 +336,13 @@ impl Forwarder {
             } else {
                 let outcome = Outcome::made(uncertain.clone());
                 self.finish(expected.client, expected.job, outcome, out);
+            }
+        }
+        for writer in writers {
+            if let Some(end) = owner_end
+                && let Some(client) = self.clients.get_mut(writer)
+            {
+                client.writes.abandoned.add(end, self.now);
             }
         }
         for client in closed {

@@ -45,9 +45,10 @@ impl Forwarder {
     /// until the client has no jobs.
     #[inline]
     pub fn route(&self, client: ClientId, goal: &Goal, writes: bool, reads_here: bool) -> Decision {
-        let Some(jobs) = self.clients.get(client).map(|client| &client.jobs) else {
+        let Some(client) = self.clients.get(client) else {
             return Decision::Hold;
         };
+        let jobs = &client.jobs;
         let node = match self.topology.resolve(goal) {
             _ if reads_here => &Node::Here,
             Ok(node) => node,
@@ -57,8 +58,11 @@ impl Forwarder {
         };
         match node {
             _ if !jobs.admits(node, writes, self.version, &self.settings) => Decision::Hold,
-            Node::Here => Decision::Here,
-            Node::At(_) => Decision::Forward,
+            // Only a job ends an abandoned link of this server to itself.
+            Node::Here if reads_here || !client.writes.abandoned.lead_to(self.settings.process) => {
+                Decision::Here
+            }
+            Node::Here | Node::At(_) => Decision::Forward,
         }
     }
 
@@ -95,7 +99,13 @@ impl Forwarder {
             })
             && let Some(link) = self.links.with_room(link_id, now)
         {
-            link.write_job((id, jobs.numbers().end), &job, None, now);
+            link.write_job(
+                (id, jobs.numbers().end),
+                &job,
+                &client.writes.abandoned,
+                None,
+                now,
+            );
             return jobs.push_sent(job, node, link_id, self.version);
         }
         jobs.push_waiting(job);
@@ -232,7 +242,13 @@ impl Forwarder {
             (Ok(Some(link_id)), _) => {
                 if let Some(link) = self.links.with_room(link_id, self.now) {
                     let scripts = job.with_scripts.then_some(facts);
-                    link.write_job((id, number), job, scripts, self.now);
+                    link.write_job(
+                        (id, number),
+                        job,
+                        &client.writes.abandoned,
+                        scripts,
+                        self.now,
+                    );
                     client.jobs.note_sent(number, link_id);
                     return Some(Attempt::Sent);
                 }

@@ -25,7 +25,7 @@ pub enum WatchRoute {
     Leased,
     /// No link does, and this server owns the keys.
     Here,
-    /// No link does, and this server does not own the keys.
+    /// No link does, and this server does not own the keys, or has to end an abandoned link first.
     Elsewhere,
 }
 
@@ -59,10 +59,12 @@ impl Forwarder {
         if link.is_some_and(|link| link.identity != *sender.identity) {
             return Err(WatchError::IdentityChanged);
         }
+        let needs_link =
+            client.is_some_and(|client| client.writes.abandoned.lead_to(self.settings.process));
         match self.topology.resolve(goal) {
             Err(NoOwner::Several) => Err(WatchError::SeveralNodes),
             _ if lease.is_some() => Ok(WatchRoute::Leased),
-            Ok(Node::Here) => Ok(WatchRoute::Here),
+            Ok(Node::Here) if !needs_link => Ok(WatchRoute::Here),
             _ => Ok(WatchRoute::Elsewhere),
         }
     }

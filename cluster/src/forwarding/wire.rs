@@ -2,7 +2,7 @@
 //!
 //! | Request | Reply | Meaning |
 //! |---|---|---|
-//! | `FORWARD OPEN user protocol db no-touch [hash ..] [PASSWORD password]` | `+run-id/revision history [node]` | the connection is a link for such clients |
+//! | `FORWARD OPEN user protocol db no-touch [hash ..] [PASSWORD password]` | `+run-id/revision/link history [node]` | the connection is a link for such clients |
 //! | `FORWARD RESUME` | `?RESUMED` | commands run again after a refusal |
 //! | `FORWARD MULTI`, `UNWATCH`, `ASKING` | none | as these commands, but they can't fail |
 //! | `FORWARD SCRIPTS [text ..]` | none | all that the sender has of the scripts which the next command names |
@@ -20,6 +20,7 @@
 //! | `FORWARD SLOTS` | `[count, age, open]` | the node's slots, the milliseconds since they changed, and how many move by MIGRATE |
 //! | `FORWARD RECEIPT` | `+RECENT` if the node has just published, else `+OK` | all nodes have its messages. Earlier releases reply with an error |
 //! | `FORWARD CANCEL BEYOND [entry ..]` | none | the next command gets NOPERM if it may find keys beyond these patterns. Earlier releases ignore it, as nothing is blocked |
+//! | `FORWARD ABANDON link` | none | no command of that link runs after the next command of this link. Earlier releases name no link in their greeting, so they never get it |
 //!
 //! A refusal is a line that begins with `?`. An error would not do: a script can write, and then return any error.
 //! The refusal of a blocked read of streams ends with `IDS id ..`, which replace `$` in the next attempt.
@@ -31,6 +32,7 @@ use engine::command::args::Args;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use replication::ReplicationId;
 
+use super::abandoned::OwnerEnd;
 use super::{Address, Frame, Node};
 use crate::nodes::NodeId;
 use engine::resp::elements::{array_elements, bulk, element_len};
@@ -171,11 +173,31 @@ pub fn write_control(out: &mut Vec<u8>, word: &str) {
 }
 
 /// The text of the reply to FORWARD OPEN.
-pub fn welcome(run_id: impl Display, history: ReplicationId, node: Option<NodeId>) -> String {
+pub fn welcome(
+    run_id: impl Display,
+    link: u64,
+    history: ReplicationId,
+    node: Option<NodeId>,
+) -> String {
     match node {
-        Some(node) => format!("{run_id}/2 {history} {}", node.as_str()),
-        None => format!("{run_id}/2 {history}"),
+        Some(node) => format!("{run_id}/2/{link} {history} {}", node.as_str()),
+        None => format!("{run_id}/2/{link} {history}"),
     }
+}
+
+/// The number that tells a process from all others, from the start of its run ID.
+pub fn process_number(run_id: &str) -> Option<u64> {
+    u64::from_str_radix(run_id.get(..16)?, 16).ok()
+}
+
+/// The link that a reply to FORWARD OPEN names.
+pub(super) fn owner_end(welcome: &[u8]) -> Option<OwnerEnd> {
+    let text = text_of(welcome);
+    let first_word = text.split(' ').next()?;
+    Some(OwnerEnd {
+        process: process_number(first_word)?,
+        connection: first_word.split('/').nth(2)?.parse().ok()?,
+    })
 }
 
 /// True if a reply to FORWARD OPEN names no revision.
@@ -371,6 +393,23 @@ mod tests {
             for reply in cut(&bytes, dice) {
                 assert_eq!(element_len(&reply), Some(reply.len()), "seed {seed}");
             }
+        }
+    }
+
+    #[test]
+    fn only_a_current_greeting_names_its_link() {
+        let history = ReplicationId::from_random([1; 20]);
+        let current = format!("+{}\r\n", welcome("00000000000000ffab", 7, history, None));
+        let end = OwnerEnd {
+            process: 255,
+            connection: 7,
+        };
+        assert_eq!(owner_end(current.as_bytes()), Some(end));
+        for revision in ["", "/2"] {
+            assert_eq!(
+                owner_end(current.replace("/2/7", revision).as_bytes()),
+                None
+            );
         }
     }
 

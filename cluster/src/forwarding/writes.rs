@@ -7,6 +7,7 @@ use engine::ordered::OrderedSet;
 use engine::time::SteadyMillis;
 
 use super::Node;
+use super::abandoned::AbandonedLinks;
 use super::links::Origin;
 use super::parts::counts;
 use super::publishers::Publisher;
@@ -15,6 +16,7 @@ use super::publishers::Publisher;
 #[derive(Clone, Debug, Default)]
 pub struct Writes {
     servers: Vec<Written>,
+    pub(super) abandoned: AbandonedLinks,
     pub(super) publisher: Option<Publisher>,
     /// Time of the reply to the last write.
     pub(super) last_at: SteadyMillis,

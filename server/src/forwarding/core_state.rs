@@ -10,6 +10,7 @@ use crate::peers::links::{Links, Owner};
 use crate::sessions::Hold;
 use crate::tracking::delivery::pass_on_invalidation;
 use bus::settings::tls_between_servers;
+use cluster::forwarding::wire::process_number;
 use cluster::forwarding::{
     Action, Address, ClientId, Counter, Event, Forwarder, Frame, LinkId, Node, OPENING, Owners,
 };
@@ -83,6 +84,7 @@ impl CoreForwarding {
             disconnects_uncertain: all.plain.disconnect_uncertain,
             tls: tls_between_servers(all),
             delays_writes: all.replication.replicas_before_reply > 0,
+            process: process_number(&context.process.instance.run_id).unwrap_or_default(),
         };
         let owners = match view {
             Some(view) => Owners::Cluster(view.clone()),

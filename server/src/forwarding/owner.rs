@@ -12,6 +12,7 @@ use crate::core::process::Process;
 use crate::log::shipping::ask_all_and_merge_log;
 use crate::scripting::cache::Retention;
 use crate::sessions::Connection;
+use crate::sessions::admitted::may_restart;
 use crate::sessions::database_number::database_number;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::lifecycle::TOO_MANY_CLIENTS;
@@ -31,6 +32,7 @@ use engine::command::error::{CommandError, printed};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Known, Route, ScriptBy};
 use engine::command::listing::{is_script, listed};
+use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::table::{CommandId, table};
 use engine::command::traits::Traits;
@@ -40,6 +42,7 @@ use peers::link_login::{Grant, may_run};
 use replication::restart::Standing;
 use runtime::clock::Instant;
 use runtime::net::{ConnId, PeerAddr};
+use runtime::waiting::Waiting;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -135,6 +138,11 @@ fn forward(
             admit_command(&mut call.core.context, call.connection, scan, &args)?;
             scan_by_slots(call, &args)
         }
+        (Some(_), 3) if args.is(1, "abandon") => {
+            let id = u64::try_from(integer(args.at(2))?).or(Err(CommandError::SYNTAX))?;
+            abandon(&mut call.core.context, id, call.waiting);
+            Ok(Answered::Later)
+        }
         (Some(_), 2) if args.is(1, "slots") => {
             let cluster = call.core.cluster.as_ref().ok_or(CommandError::SYNTAX)?;
             let (view, age) = (
@@ -172,6 +180,41 @@ fn forward(
         }
         _ => Err(CommandError::SYNTAX),
     }
+}
+
+/// FORWARD ABANDON: holds the asking link until no core has the link with this ID.
+fn abandon(context: &mut CoreContext, id: u64, waiting: Waiting) {
+    let has_link = move |core: &mut ServerCore| find_link(&core.context, id).is_some();
+    context.ask_each(has_link, move |core, found| {
+        if found.contains(&true) {
+            // The link may move to a core that has answered already, so all are asked again.
+            core.context.await_each(
+                move |core| close_if_settled(core, id),
+                move |core| abandon(&mut core.context, id, waiting),
+            );
+        } else {
+            core.reply_to(waiting, |_, _| Ok(()));
+        }
+    });
+}
+
+fn find_link(context: &CoreContext, id: u64) -> Option<ConnId> {
+    let client = context.connections.find(id)?;
+    client.forwarding.is_link().then_some(client.conn)
+}
+
+/// Closes a link if this core serves it. Returns false while its running command could still follow later commands of other links.
+fn close_if_settled(core: &mut ServerCore, id: u64) -> bool {
+    let context = &core.context;
+    let Some(link) = find_link(context, id).and_then(|conn| context.connections.get(conn)) else {
+        return true;
+    };
+    if may_restart(context, link) || link.transaction.is_running() {
+        return false;
+    }
+    let conn = link.conn;
+    core.kill(conn);
+    true
 }
 
 /// FORWARD OPEN; see [`peers::link_login`].
@@ -234,7 +277,12 @@ fn open(
         .cluster
         .as_ref()
         .and_then(|cluster| cluster.view.me);
-    reply.simple(&welcome(&context.process.instance.run_id, history, node));
+    reply.simple(&welcome(
+        &context.process.instance.run_id,
+        client.id,
+        history,
+        node,
+    ));
     Ok(Answered::Now)
 }
 

@@ -111,7 +111,8 @@ fn list_restartable(context: &CoreContext, stopped: Stopped) -> Vec<Admitted> {
         .collect()
 }
 
-fn may_restart(context: &CoreContext, client: &Connection) -> bool {
+/// True if the last command of a client may still take a later place in the order.
+pub(crate) fn may_restart(context: &CoreContext, client: &Connection) -> bool {
     let is_looking = |waiter| context.engine.is_looking(waiter);
     // The hold also lasts for earlier reads of cold values, which may wait for their client for any time.
     let is_last = |command| Some(command) == client.last_command;

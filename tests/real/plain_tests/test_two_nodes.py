@@ -198,6 +198,22 @@ class TwoNodes(PlainTest):
             self.other.ask("PING")
         self.assertEqual([client.read() for _ in range(6)], [1, 1, 2, 2, 3, 3])
 
+    def test_an_uncertain_write_does_not_follow_a_later_one(self) -> None:
+        client = self.clients[1]
+        client(f"GET {A}")
+        with frozen(self.owner):
+            # The owner needs many ticks for these, so a new link has time to overtake them.
+            slow_write = f"EVAL \"for _ = 1, 1e6 do end return redis.call('set', KEYS[1], 'old')\" 1 {A}"
+            with forwarding(self.other, 100):
+                client.send(*[slow_write] * 100)
+            self.other.set("plain-timeout", 100)
+            for _ in range(100):
+                self.assertRegex(client.read(), "^-UNCERTAIN|^-UNAVAILABLE")
+            self.other.set("plain-timeout", 60_000)
+        self.assertEqual(client(f"SET {A} new"), "OK")
+        until("the end of the former link", lambda: "cmd=eval" not in self.owner.ask("CLIENT", "LIST"))
+        self.assertEqual(client(f"GET {A}"), "new")
+
     def test_a_script_does_not_take_one_node_for_all(self) -> None:
         call = f'EVAL "return redis.call(unpack(ARGV))" 1 {A}'
         for client in self.clients:

@@ -1,6 +1,7 @@
 //! Tests of a whole server inside the test's process. The test steps its cores and its clock, so they need no sockets, no
 //! sleeps and no other program.
 
+mod abandoned_links;
 mod acl;
 mod admitted_commands;
 mod client_and_config;

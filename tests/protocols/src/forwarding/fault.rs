@@ -13,6 +13,8 @@ pub enum Fault {
     RefusalAfterWrite,
     /// An owner runs the commands behind a refused one (2).
     NoFence,
+    /// An owner goes on with a link that its sender has abandoned (2).
+    AbandonedLinkKept,
     /// Writes go to several servers at once, in spite of `plain-ordered` (2).
     NoOrder,
     /// A reply of the machine does not reach its client (3).
@@ -33,10 +35,11 @@ pub enum Fault {
 
 impl Fault {
     /// Faults that the checks must detect, each with its consequence.
-    pub const NOTICEABLE: [(Fault, Violation); 11] = [
+    pub const NOTICEABLE: [(Fault, Violation); 12] = [
         (Fault::WritesAsReads, Violation::RepeatedWrite),
         (Fault::RefusalAfterWrite, Violation::RepeatedWrite),
         (Fault::NoFence, Violation::Overtaking),
+        (Fault::AbandonedLinkKept, Violation::LateWrite),
         (Fault::NoOrder, Violation::Overtaking),
         (Fault::ReplyDropped, Violation::LostReply),
         (Fault::ReplyRepeated, Violation::SecondReply),

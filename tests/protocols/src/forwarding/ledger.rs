@@ -1,5 +1,7 @@
 //! The record of all commands, their runs and their replies, with the checks of these.
 
+use std::collections::BTreeMap;
+
 use engine::resp::elements::{array_elements, integer};
 
 use super::changes::{KEYS, tag_of};
@@ -92,6 +94,8 @@ pub(super) struct Ledger {
     pub(super) commands: Vec<Entry>,
     runs: Vec<Run>,
     pasts: Vec<Past>,
+    /// The latest command that has written, by client, server and scope.
+    writers_on_servers: BTreeMap<(usize, usize, usize), usize>,
     pub(super) failure: Option<Failure>,
 }
 
@@ -137,7 +141,7 @@ impl Ledger {
             let violation = match entry.reply {
                 _ if entry.written.contains(&key) => Some(Violation::RepeatedWrite),
                 Some(Reply::NoEffect) => Some(Violation::WrongReply),
-                // Its link was given up, but may still have delivered it.
+                // It keeps its order only on its own server, see `check_late_write`.
                 Some(Reply::Uncertain) => None,
                 _ => (*writer > command).then_some(Violation::Overtaking),
             };
@@ -148,6 +152,17 @@ impl Ledger {
         }
         self.runs.push(Run { command, key });
         self.runs.len() - 1
+    }
+
+    /// Checks a write that a server is about to run.
+    pub(super) fn check_late_write(&mut self, command: usize, key: usize, server: usize) {
+        let entry = &self.commands[command];
+        let place = (entry.client, server, self.scope(key));
+        let writer = self.writers_on_servers.entry(place).or_default();
+        *writer = command.max(*writer);
+        if *writer > command && entry.reply == Some(Reply::Uncertain) {
+            self.blame(Violation::LateWrite, command);
+        }
     }
 
     /// Checks a read of a copy of `key` that has this number of runs.

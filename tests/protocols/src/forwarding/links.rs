@@ -66,6 +66,15 @@ impl World {
         (wire.link, wire.is_cut) = (None, true);
     }
 
+    /// Closes the owner's end of a link, with the requests that it has not run.
+    pub(super) fn end_session(&mut self, server: usize, id: u64) {
+        for wire in self.wires.iter_mut().filter(|wire| wire.to == server) {
+            if wire.session.take_if(|session| session.id == id).is_some() {
+                assert!(wire.link.is_none(), "an abandoned link is closed");
+            }
+        }
+    }
+
     pub(super) fn drop_links_of(&mut self, server: usize) {
         for wire in &mut self.wires {
             if wire.from == server {

@@ -29,6 +29,8 @@ pub enum Violation {
     RepeatedWrite,
     /// A command has run before an earlier one of its client.
     Overtaking,
+    /// A write that got UNCERTAIN has run after a later write of its client on the same server.
+    LateWrite,
     /// A command has no reply, long after the last fault.
     LostReply,
     /// A command has two replies.

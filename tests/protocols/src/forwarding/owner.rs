@@ -33,6 +33,8 @@ pub(super) enum Progress {
 #[derive(Default)]
 pub(super) struct Session {
     pub(super) input: Vec<u8>,
+    /// Its number at the owner; 0 before the greeting.
+    pub(super) id: u64,
     link: IncomingLink,
     /// Revision of the users at its login.
     users: Option<u64>,
@@ -103,7 +105,10 @@ impl World {
             [b"FORWARD", b"OPEN", ..] => {
                 session.users = Some(state.users);
                 let node = state.as_owner().view.and_then(|view| view.me);
-                return status(&welcome(format!("{:016x}", state.process), history(), node));
+                state.greeted += 1;
+                session.id = state.greeted;
+                let run_id = format!("{:016x}", state.process_number(server));
+                return status(&welcome(run_id, session.id, history(), node));
             }
             [b"FORWARD", b"RESUME"] => Request::Resume,
             [b"FORWARD", b"SCRIPTS"] => Request::Scripts,
@@ -124,6 +129,13 @@ impl World {
         }
         let call = match words {
             [b"FORWARD", word] => return self.control(server, begun, word),
+            [b"FORWARD", b"ABANDON", id] => {
+                if self.fault != Fault::AbandonedLinkKept {
+                    let id = String::from_utf8_lossy(id).parse().expect("a number");
+                    self.end_session(server, id);
+                }
+                return NO_REPLY;
+            }
             [b"EXEC"] => match begun.queued.take() {
                 Some(call) => call,
                 None => return Progress::Done(b"-ERR EXEC without MULTI\r\n".to_vec()),
@@ -239,6 +251,9 @@ impl World {
         };
         if kind.writes() {
             self.ledger.commands[call.command].uncopied.push(process);
+            for key in &call.keys {
+                self.ledger.check_late_write(call.command, *key, server);
+            }
         }
         match kind {
             Kind::Watch => status("OK"),

@@ -3,7 +3,7 @@
 use cluster::forwarding::owner::{Departures, Owner, Role};
 use cluster::forwarding::wire::write_words;
 use cluster::forwarding::{
-    Action, Counter, Coverage, Division, Event, Facts, Forwarder, Identity, Owners, Tls,
+    Action, Counter, Coverage, Division, Event, Facts, Forwarder, Identity, Owners, Settings, Tls,
 };
 use engine::command::args::Args;
 use engine::command::route::Merge;
@@ -23,6 +23,8 @@ pub(super) struct Server {
     version: u64,
     /// Number of its restarts.
     pub(super) process: u64,
+    /// Number of links that it has greeted.
+    pub(super) greeted: u64,
     /// True between a crash and the end of its halt.
     pub(super) is_down: bool,
     pub(super) halts_until: SteadyMillis,
@@ -80,6 +82,11 @@ impl Facts for Replica {
 }
 
 impl Server {
+    /// A number that differs between servers, and after a restart.
+    pub(super) fn process_number(&self, server: usize) -> u64 {
+        ((server as u64) << 32) + self.process
+    }
+
     pub(super) fn as_owner(&self) -> Owner<'_> {
         let (role, view) = match &self.owners {
             Owners::Myself => (Role::Primary, None),
@@ -108,7 +115,11 @@ impl World {
             state.departures.note(former, view);
         }
         (state.owners, state.version) = (owners.clone(), self.layout.version);
-        self.handle(server, Event::Configured(self.settings, owners));
+        let settings = Settings {
+            process: state.process_number(server),
+            ..self.settings
+        };
+        self.handle(server, Event::Configured(settings, owners));
     }
 
     pub(super) fn crash(&mut self, server: usize) {
