@@ -1,7 +1,7 @@
 //! Paths into documents: JSONPath (RFC 9535), with the extensions and the legacy syntax of RedisJSON.
 //!
 //! Where both accept a path but select different values, RedisJSON's meaning holds, because it replicates writes with their
-//! paths. `docs/json.md` lists these cases.
+//! paths. `docs/reference/json.md` lists these cases.
 
 mod filter;
 mod foreign;
