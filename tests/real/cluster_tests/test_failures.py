@@ -100,7 +100,7 @@ class Failures(ClusterTest):
             cluster.settle()
 
     def exchange(self, cluster: Cluster, node: Node, program: str) -> None:
-        """Replaces a node's program as docs/cluster.md describes: as a replica, with the same folder."""
+        """Replaces a node's program as docs/reference/cluster.md describes: as a replica, with the same folder."""
         if node.primary_port() is None:
             replica = cluster.replica_of(node)
             replica.ask("CLUSTER", "FAILOVER")

@@ -45,7 +45,7 @@ impl Scene {
 
 #[test]
 fn only_the_user_of_the_nodes_runs_their_commands() {
-    let manual = include_str!("../../../docs/cluster.md");
+    let manual = include_str!("../../../docs/reference/cluster.md");
     let of_nodes = manual
         .lines()
         .find_map(|line| line.strip_prefix("    ACL SETUSER nodes on >SECRET "))
