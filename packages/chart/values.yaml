@@ -54,7 +54,8 @@ plainService:
   type: ClusterIP
   annotations: {}
 
-# A volume for each pod, with an append-only file. A plain upgrade can't change these values: see "Larger volumes" in docs/kubernetes.md.
+# A volume for each pod, with an append-only file. A plain upgrade can't change these values:
+# see "Larger volumes" in docs/reference/kubernetes.md.
 persistence:
   enabled: true
   size: 8Gi

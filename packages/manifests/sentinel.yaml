@@ -1,4 +1,4 @@
-# Generated from packages/chart. Needs a Secret named darter with the key password: see docs/kubernetes.md.
+# Generated from packages/chart. Needs a Secret named darter with the key password: see docs/reference/kubernetes.md.
 ---
 # Source: darter/templates/disruption-budget.yaml
 apiVersion: policy/v1

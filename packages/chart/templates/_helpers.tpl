@@ -43,7 +43,7 @@ Run these commands, which leave the pods running, and then repeat the upgrade:
         -p '{"spec": {"resources": {"requests": {"storage": "{{ .Values.persistence.size }}"}}}}' &&
         {{ $kubectl }} delete statefulset {{ include "darter.name" . }} --cascade=orphan
 
-See "Larger volumes" in docs/kubernetes.md
+See "Larger volumes" in docs/reference/kubernetes.md
 {{- end }}
 
 {{/* Name of the Secret with the password; empty without one. With --reuse-values, values that are newer than the release are missing. */}}

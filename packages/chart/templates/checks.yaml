@@ -52,7 +52,7 @@
     {{- $class := .spec.storageClassName | default "" }}
     {{- $hadBytes := include "darter.bytes" $size | int64 }}
     {{- $newBytes := include "darter.bytes" $persistence.size | int64 }}
-    {{- $replace := "Keep the value, or replace the volumes: see \"New volumes\" in docs/kubernetes.md" }}
+    {{- $replace := "Keep the value, or replace the volumes: see \"New volumes\" in docs/reference/kubernetes.md" }}
     {{- if ne $class ($persistence.storageClass | default "") }}
       {{- fail (printf "An upgrade can't change persistence.storageClass from %q to %q. %s" $class ($persistence.storageClass | default "") $replace) }}
     {{- else if lt $newBytes $hadBytes }}

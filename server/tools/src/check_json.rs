@@ -33,10 +33,10 @@ pub(super) fn differences(module: Source) -> Option<&'static str> {
     match module {
         Source::ValkeyJson => Some(
             "after the move, JSON commands act as in RedisJSON 8.8, not as in valkey-json: DEL of the last member deletes \
-             the key, SET adds no members through filters and keeps the expiry, `!=` matches other types; see docs/migrating.md",
+             the key, SET adds no members through filters and keeps the expiry, `!=` matches other types; see docs/reference/migrating.md",
         ),
         Source::RedisJson2 => Some(
-            "after the move, JSON commands act as in RedisJSON 8.8: DEL of the last member deletes the key; see docs/migrating.md",
+            "after the move, JSON commands act as in RedisJSON 8.8: DEL of the last member deletes the key; see docs/reference/migrating.md",
         ),
         Source::Darter | Source::RedisJson8 | Source::RedisJson8_8 => None,
     }

@@ -95,7 +95,7 @@ class Release(Namespace):
 
     def issue_certificate(self) -> bytes:
         """Puts a new certificate into the Secret, and returns it."""
-        self.shell(blocks("kubernetes.md", "TLS")[0])
+        self.shell(blocks("reference/kubernetes.md", "TLS")[0])
         return ssl.PEM_cert_to_DER_cert((self.folder / "tls.crt").read_text())
 
     def apply(self, chart: object = CHART, **changes: object) -> None:

@@ -87,7 +87,7 @@ class Spreading(unittest.TestCase):
         run("kubectl", "label", "node", "node", "topology.kubernetes.io/zone=a")
         self.addCleanup(run, "kubectl", "label", "node", "node", "topology.kubernetes.io/zone-")
         # With minDomains a second zone counts as empty, so the only node may take one pod. That pod need not start.
-        values = blocks("kubernetes.md", "Zones")[0].replace("maxSkew", "minDomains: 2, maxSkew")
+        values = blocks("reference/kubernetes.md", "Zones")[0].replace("maxSkew", "minDomains: 2, maxSkew")
         flags = ["--set", "architecture=sentinel,persistence.enabled=false,image.tag=absent,image.pullPolicy=Never"]
         run("helm", "-n", namespace.name, "install", "darter", CHART, *flags, "-f", "-", input=values)
         until("a decision on each pod", lambda: len(scheduled()) == 3)
@@ -106,4 +106,4 @@ class Manual(unittest.TestCase):
 
     def test_without_helm(self) -> None:
         with Namespace("without-helm") as namespace, namespace.keeping_logs():
-            self.assertIn("cluster_state:ok", namespace.shell(blocks("kubernetes.md", "Without Helm")[0]))
+            self.assertIn("cluster_state:ok", namespace.shell(blocks("reference/kubernetes.md", "Without Helm")[0]))

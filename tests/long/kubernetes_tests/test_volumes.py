@@ -66,7 +66,7 @@ class Growth:
     def test_growth_restarts_no_pod(self) -> None:
         containers = self.field_of_all("pods", "status.containerStatuses[0].containerID")
         with writing(self.release):
-            self.release.shell(blocks("kubernetes.md", "Larger volumes")[0])
+            self.release.shell(blocks("reference/kubernetes.md", "Larger volumes")[0])
             self.expand_as_a_driver()
             self.assert_sizes("16Gi")
         self.assertEqual(self.field_of_all("pods", "status.containerStatuses[0].containerID"), containers)
@@ -77,7 +77,7 @@ class Replacement:
     def test_replacement_of_each_volume(self) -> None:
         volumes = set(self.field_of_all("pvc", "spec.volumeName"))
         with writing(self.release):
-            self.assertNotIn("Stopped", self.release.shell(blocks("kubernetes.md", "New volumes")[0]))
+            self.assertNotIn("Stopped", self.release.shell(blocks("reference/kubernetes.md", "New volumes")[0]))
         self.assert_sizes("32Gi")
         self.assertEqual(volumes & set(self.field_of_all("pvc", "spec.volumeName")), set())
 
@@ -102,7 +102,7 @@ class SingleVolume(WithVolumes, Growth):
     def test_replacement_spares_the_only_copy(self) -> None:
         volumes = self.field_of_all("pvc", "spec.volumeName")
         with writing(self.release):
-            self.assertIn("may have the only copy", self.release.shell(blocks("kubernetes.md", "New volumes")[0]))
+            self.assertIn("may have the only copy", self.release.shell(blocks("reference/kubernetes.md", "New volumes")[0]))
         self.assertEqual(self.field_of_all("pvc", "spec.volumeName"), volumes)
 
 

@@ -1,4 +1,4 @@
-"""Generated chains get the verdict of Redis 8.8, both from a client and from a primary, except where docs/tls.md promises another.
+"""Generated chains get the verdict of Redis 8.8, from a client and from a primary, except where docs/reference/tls.md differs.
 
 REDIS8_SERVER names that server. CHAINS is the number of random chains, and SEED chooses them.
 """
@@ -173,7 +173,7 @@ def by_extended_usage():
 
 CASES = [*limits(), *anchors()]
 OWN_CASES = [*without_root(), *by_extended_usage()]
-# Redis accepts these, and docs/tls.md says that Darter does not.
+# Redis accepts these, and docs/reference/tls.md says that Darter does not.
 EXCEPTIONS = [
     chain({"key": "ed448"}),
     chain(middle={"trust": "-addtrust anyExtendedKeyUsage", "years": PAST}, trusts="middle"),

@@ -230,10 +230,16 @@ class Manual(TlsTest):
         for name in ("ca.crt", "server.crt", "server.key", "app.crt", "app.key"):
             (self.folder / name).symlink_to(FILES / name)
         (self.folder / "darter").symlink_to(DARTER)
-        headings = ("Certificates", "A server", "A group with Sentinels", "A cluster", "Renewal")
+        steps = [
+            blocks("tls.md", "Certificates")[1],
+            blocks("tls.md", "A server")[0],
+            blocks("reference/tls.md", "A group with Sentinels")[0],
+            blocks("reference/tls.md", "A cluster")[0],
+            blocks("tls.md", "Renewal")[0],
+        ]
         # On a busy machine a start can take longer than the manual waits.
         patient = "redis-cli() { until command redis-cli -e \"$@\"; do sleep; done; }; sleep() { command sleep 0.1; }; PATH=$PWD:$PATH"
-        script = "\n".join([patient, *(blocks("tls.md", heading)[-1] for heading in headings)])
+        script = "\n".join([patient, *steps])
         with open(self.folder / "log", "ab") as log:
             shell = subprocess.Popen(["bash", "-ec", script], cwd=self.folder, stdout=log, stderr=log, start_new_session=True)
         self.addCleanup(os.killpg, shell.pid, signal.SIGKILL)

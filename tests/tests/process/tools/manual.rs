@@ -1,4 +1,4 @@
-//! The repairs that docs/backup.md describes, with the commands of that page.
+//! The repairs that docs/backup.md and its reference describe, with the commands of those pages.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -11,14 +11,17 @@ use darter_tests::real::{Client, Scene, named, run_words};
 use super::{expect, finish_second, loaded, run, start};
 use crate::slot_moves::nodes::{Node, cluster, until_whole};
 
-const PAGE: &str = include_str!("../../../../docs/backup.md");
+const PAGES: &str = concat!(
+    include_str!("../../../../docs/backup.md"),
+    include_str!("../../../../docs/reference/backup.md")
+);
 const TIMESTAMPS: &str = "--appendonly yes --aof-timestamp-enabled yes";
 
 /// Runs the first block of commands after a heading, with values for its placeholders. The last command must succeed.
 fn follow_steps(scene: &Scene, heading: &str, values: &[(&str, String)]) {
-    let (_, section) = PAGE
+    let (_, section) = PAGES
         .split_once(&format!("# {heading}\n"))
-        .expect("the page has the heading");
+        .expect("a page has the heading");
     let is_command = |line: &&str| line.starts_with("    ");
     let lines: Vec<&str> = section
         .lines()
