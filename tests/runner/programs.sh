@@ -36,7 +36,7 @@ script_steps() {
         [[ $script = tests/real/!(container) ]] && network=(tests/suite/own_network --if-possible) || network=()
         [[ $script != tests/real/@(newer|sources) ]] || has_newer_servers "$script" || continue
         [ "$script" != tests/real/s3 ] || has_object_store "$script" || continue
-        [[ $script != tests/real/@(tls|plain) ]] || find_newer_servers
+        [[ $script != tests/real/@(tls|plain|readers) ]] || find_newer_servers
         [[ $script != tests/clients/*_programs ]] || has_program npm "$script" || continue
         step "$script" timeout "$seconds" "${network[@]}" "$script"
     done
