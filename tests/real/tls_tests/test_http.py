@@ -32,7 +32,7 @@ class Http(TlsTest):
         return any(line.startswith(f'darter_problem{{name="{name}"') and line.endswith(" 1") for line in self.get("/metrics")[1].splitlines())
 
     def test_the_command_of_the_manual(self) -> None:
-        line = blocks("monitoring.md", "HTTPS")[0].replace("9121", str(self.spare))
+        line = blocks("reference/monitoring.md", "HTTPS")[0].replace("9121", str(self.spare))
         options = [str(FILES / word) if word.startswith("server.") else word for word in line.split()[1:]]
         server = self.enterContext(ServerProcess(DARTER, self.folder / "server", self.spare + 1, options))
         server.await_ready()

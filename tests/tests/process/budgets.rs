@@ -348,7 +348,7 @@ fn too_little_memory_for_the_formula_is_logged() {
 #[ignore = "starts the server"]
 fn info_memory_stats_and_the_manual_list_the_same_budgets() {
     let (_server, mut client) = start(1, "");
-    let manual = include_str!("../../../docs/latency-and-limits.md");
+    let manual = include_str!("../../../docs/limits.md");
     let rows = manual
         .lines()
         .skip_while(|it| !it.starts_with("| Budget"))

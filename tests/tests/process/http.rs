@@ -1,4 +1,4 @@
-//! The promises of docs/monitoring.md. `tests/long/monitoring` has those that need redis_exporter, promtool or a browser.
+//! The promises of docs/reference/monitoring.md. `tests/long/monitoring` has those that need redis_exporter, promtool or a browser.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -192,7 +192,7 @@ fn metrics_show_earlier_commands_and_add_none() {
     ]);
     let metrics = server.read("/metrics", "");
     assert!(!metrics.contains(r#"cmd="info""#));
-    let manual = include_str!("../../../docs/monitoring.md");
+    let manual = include_str!("../../../docs/reference/monitoring.md");
     for line in metrics.lines().filter(|line| !line.starts_with('#')) {
         let (series, value) = line.rsplit_once(' ').expect("a sample has a value");
         assert!(value.parse::<f64>().is_ok(), "{line}");

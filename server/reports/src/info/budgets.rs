@@ -1,5 +1,5 @@
 //! The users of memory other than data, each with its budget. Fields of INFO, entries of MEMORY STATS
-//! and metrics follow from the server's list of them. `docs/latency-and-limits.md` says what happens at each limit.
+//! and metrics follow from the server's list of them. `docs/limits.md` says what happens at each limit.
 
 use config::Settings;
 use config::resources::available_memory;
