@@ -31,7 +31,7 @@ script_steps() {
     local script seconds network
     for script; do
         [[ -f $script && -x $script || ! -e $script ]] || continue
-        [[ $script = tests/long/@(kubernetes|portable|rolling_upgrade) ]] && seconds=3600 || seconds=900
+        [[ $script = tests/long/@(install_manual|kubernetes|portable|rolling_upgrade) ]] && seconds=3600 || seconds=900
         # Scripts side by side would take the same ports. Those that download something enter a namespace afterwards.
         [[ $script = tests/real/!(container) ]] && network=(tests/suite/own_network --if-possible) || network=()
         [[ $script != tests/real/@(newer|sources) ]] || has_newer_servers "$script" || continue
