@@ -20,9 +20,10 @@ pub(super) fn pass_order(core: &mut ServerCore, order: Order, waiting: Waiting) 
         core: core.context.me(),
         waiting,
     };
-    // A script or transaction holds all locks, for which the pause would wait.
-    let may_pause = !matches!(waiting, Waiting::Script(..) | Waiting::Piece(..));
-    find_facts(core, order.needs(), waiting, move |core, facts| {
+    // A transaction releases its locks for an order, so only a script has to do without pauses and turns.
+    let may_pause = !matches!(waiting, Waiting::Script(..));
+    let reader = if may_pause { Waiting::NoReply } else { waiting };
+    find_facts(core, order.needs(), reader, move |core, facts| {
         let is_at_risk = core
             .cluster
             .as_ref()

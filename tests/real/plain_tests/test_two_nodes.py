@@ -200,18 +200,24 @@ class TwoNodes(PlainTest):
 
     def test_an_uncertain_write_does_not_follow_a_later_one(self) -> None:
         client = self.clients[1]
+        self.other.set("shuffle-cores-us", 0)
         client(f"GET {A}")
-        with frozen(self.owner):
-            # The owner needs many ticks for these, so a new link has time to overtake them.
-            slow_write = f"EVAL \"for _ = 1, 1e6 do end return redis.call('set', KEYS[1], 'old')\" 1 {A}"
-            with forwarding(self.other, 100):
-                client.send(*[slow_write] * 100)
-            self.other.set("plain-timeout", 100)
-            for _ in range(100):
-                self.assertRegex(client.read(), "^-UNCERTAIN|^-UNAVAILABLE")
-            self.other.set("plain-timeout", 60_000)
-        self.assertEqual(client(f"SET {A} new"), "OK")
-        until("the end of the former link", lambda: "cmd=eval" not in self.owner.ask("CLIENT", "LIST"))
+        self.clients[0](f"SET {A}moving 1")
+        migrator = self.enterContext(contextlib.closing(Client(self.owner.port, PATIENCE)))
+        with socket.create_server(("127.0.0.1", 0)) as target:
+            # Writes to the key wait at the owner for as long as this target is silent.
+            migrator.send(f"MIGRATE 127.0.0.1 {target.getsockname()[1]} {A}moving 0 600000")
+            with target.accept()[0] as silent:
+                silent.recv(1)
+                with forwarding(self.other, 1):
+                    client.send(f"MSET {A}moving 2 {A} old")
+                self.other.set("plain-timeout", 100)
+                self.assertRegex(client.read(), "^-UNCERTAIN")
+                self.other.set("plain-timeout", 60_000)
+                self.assertEqual(client(f"SET {A} new"), "OK")
+                target.close()
+        self.assertRegex(migrator.read(), "^-IOERR")
+        self.clients[0](f"DEL {A}moving")
         self.assertEqual(client(f"GET {A}"), "new")
 
     def test_a_script_does_not_take_one_node_for_all(self) -> None:
@@ -233,3 +239,18 @@ class TwoNodes(PlainTest):
                 self.assertRegex(reply, "^OK|is served by this node")
             self.assertEqual([importer.read() for _ in range(3)], ["OK"] * 3)
         self.assertEqual(self.other.ask("DBSIZE"), 10)
+
+    def test_no_write_stays_in_a_slot_that_a_transaction_gives_away(self) -> None:
+        operator, *writers = (self.enterContext(contextlib.closing(Client(self.owner.port, PATIENCE))) for _ in range(4))
+        # The loop lets the writes arrive under the locks. Either order has to keep the slot and its keys together.
+        delay = "for _ = 1, 50 do redis.call('cluster', 'myid') end"
+        slow_set = f"EVAL \"{delay} return redis.call('set', KEYS[1], ARGV[1])\" 1"
+        node = self.other.id
+        for slot in range(20):
+            operator.send("MULTI", f'EVAL "{delay}" 0', f"CLUSTER SETSLOT {slot} NODE {node}", "EXEC")
+            for writer in writers:
+                writer("PING")
+                writer.send(f"{slow_set if slot % 2 else 'SET'} {tag_of(slot)} 1")
+            *_, reply = [operator.read() for _ in range(4)]
+            is_written = "OK" in [writer.read() for writer in writers]
+            self.assertRegex(str(reply), "still hold keys" if is_written else "OK")
