@@ -335,7 +335,12 @@ impl WaitTable {
     pub fn touch_all(&mut self, db: DbIndex, position: EntryPosition) {
         let rooms = self.rooms.values_mut().iter_mut();
         for (name, queue) in rooms.flat_map(|room| room.queues.iter_mut()) {
-            if name.db == db && !queue.is_touched {
+            if name.db != db {
+                continue;
+            }
+            // Another cold value may have taken the key's place. If its read fails, only the periodic check tries again.
+            queue.alarm = UnixMillis(0);
+            if !queue.is_touched {
                 queue.is_touched = true;
                 self.touched.push_back(Touched::at(name, position));
             }
@@ -621,6 +626,22 @@ mod tests {
         remove(&mut table, 3);
         remove(&mut table, 5);
         assert!(table.is_empty() && !table.has_distant());
+    }
+
+    #[test]
+    fn an_alarm_ends_when_its_database_is_replaced() {
+        fn alarm(table: &mut WaitTable) -> &mut UnixMillis {
+            let queues = &mut table.rooms.at_key(b"a").queues;
+            &mut queues.get_mut(&KeyRef(DbIndex(0), b"a")).unwrap().alarm
+        }
+        let mut table = WaitTable::default();
+        let reader = waiter(1, BlockingKind::GroupRead, &["a"]);
+        table.add(reader, &OwnedSlots::whole());
+        *alarm(&mut table) = UnixMillis(9);
+        for (db, expected) in [(1, 9), (0, 0)] {
+            table.touch_all(DbIndex(db), EntryPosition::Unknown);
+            assert_eq!(*alarm(&mut table), UnixMillis(expected));
+        }
     }
 
     #[test]
