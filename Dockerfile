@@ -1,4 +1,4 @@
-# Compiles Darter and builds its image. The host needs no Rust. docs/containers.md describes the image.
+# Compiles Darter and builds its image. The host needs no Rust. docs/reference/containers.md describes the image.
 #   docker build --build-arg DARTER_COMMIT=$(git rev-parse HEAD) -t darter .
 #   docker run -p 127.0.0.1:6379:6379 -v data:/data darter
 ARG BUILDER=docker.io/library/rust:1-slim-bookworm
