@@ -97,6 +97,14 @@ class Harm(ImportTest):
         source.ask("ACL", "SETUSER", "default", "-eval_ro")
         self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
 
+    def test_a_large_lua_heap_is_not_collected_for_each_piece(self) -> None:
+        source = self.nearly_full_cache("for i = 1, 60 do redis.call('RPUSH', 'large', long) end")
+        source.ask("CONFIG", "SET", "maxmemory", 0)
+        source.ask("SCRIPT", "LOAD", f"return '{'s' * 3_000_000}'")
+        source.ask("CONFIG", "SET", "maxmemory", figure(source, "used_memory") + 1_500_000)
+        self.assert_tool(0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+        self.assertRegex(source.fields("INFO", "commandstats")["cmdstat_eval_ro"], "^calls=[12],")
+
     def test_pending_entries_are_not_taken_for_a_large_element(self) -> None:
         source = self.nearly_full_cache(
             "for i = 1, 60000 do redis.call('XADD', 'large', i, 'f', 'v') end redis.call('XGROUP', 'CREATE', 'large', 'g', 0) "

@@ -1,7 +1,7 @@
 -- Runs the command in ARGV. Returns the bytes of all strings in its reply, and the bytes of the longest string.
 
--- With more KiB than this in Lua, the collection below would hold up the server's clients.
-if collectgarbage('count') > 16384 then return false end
+-- With more KiB than this in Lua, the collection below would hold up the server's clients: it takes about 2 ms for each MiB.
+if collectgarbage('count') > 2048 then return false end
 local total, longest = 0, 0
 local function add(reply)
   if type(reply) == 'string' then
