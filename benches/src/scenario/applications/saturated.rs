@@ -33,6 +33,9 @@ pub(super) fn run(testbed: &Testbed<'_>) -> Result<Table, Failure> {
             .contestant
             .with(&["--databases", &plan.connections.to_string()]);
     }
+    if columns[0].contestant.has_shards() {
+        return Err("the recording needs a peer with a single thread".into());
+    }
     let mut cpu = table_of(
         &columns,
         "saturated: server CPU per job in us (against the best peer)",
