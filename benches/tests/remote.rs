@@ -122,3 +122,12 @@ fn soak_cache_lines_pass_only_between_several_shards() {
     assert!(lines[0] < 0.1 && lines[1] > 0.1, "{text}");
     assert!((500.0..50_000.0).contains(&instructions[0]), "{text}");
 }
+
+#[test]
+#[ignore = "starts servers, and needs Sidekiq"]
+fn soak_copies_of_a_recorded_queue_get_the_recorded_replies() {
+    let text = output(&mut load(
+        "--scenario saturated --seconds 0.1 --connections 4 --row sidekiq",
+    ));
+    assert_eq!(figures(&text, "Sidekiq, a job").len(), 3, "{text}");
+}

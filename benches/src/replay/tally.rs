@@ -7,11 +7,11 @@ use crate::Failure;
 pub(super) struct Failures {
     /// Error replies, also within arrays.
     pub(super) errors: usize,
-    /// Null strings and null arrays.
+    /// Nulls, and the negative numbers by which BullMQ's scripts report a missing job.
     pub(super) nulls: usize,
 }
 
-/// A stream of RESP2 replies.
+/// A stream of replies in RESP2 or RESP3.
 #[derive(Default)]
 pub(super) struct Tally {
     /// Number of complete replies.
@@ -30,11 +30,12 @@ impl Tally {
             let mut value_bytes = line_end + 1;
             let mut elements = 0;
             match &rest[..line_end] {
-                b"$-1\r" | b"*-1\r" => failures.nulls += 1,
+                [b'$' | b'*' | b':', b'-', ..] | b"_\r" => failures.nulls += 1,
                 [b'-', ..] => failures.errors += 1,
-                [b'+' | b':', ..] => {}
-                [b'$', digits @ .., b'\r'] => value_bytes += length(digits)? + 2,
-                [b'*', digits @ .., b'\r'] => elements = length(digits)?,
+                [b'+' | b':' | b',' | b'#', ..] => {}
+                [b'$' | b'=', digits @ .., b'\r'] => value_bytes += length(digits)? + 2,
+                [b'*' | b'~' | b'>', digits @ .., b'\r'] => elements = length(digits)?,
+                [b'%', digits @ .., b'\r'] => elements = 2 * length(digits)?,
                 line => return Err(format!("unexpected reply: {}", line.escape_ascii()).into()),
             }
             let Some(after) = rest.get(value_bytes..) else {
@@ -63,7 +64,7 @@ mod tests {
     #[test]
     fn the_counts_do_not_depend_on_how_the_bytes_are_cut() {
         let bytes =
-            b"+OK\r\n*3\r\n-ERR no\r\n*1\r\n$-1\r\n*0\r\n*-1\r\n$6\r\n-a\r\n*9\r\n*2\r\n:1\r\n";
+            b"%1\r\n+a\r\n,1.5\r\n*3\r\n-ERR no\r\n*1\r\n$-1\r\n*0\r\n*-1\r\n$6\r\n-a\r\n*9\r\n*2\r\n:1\r\n";
         for size in 1..=bytes.len() {
             let mut tally = Tally::default();
             let mut failures = Failures::default();
