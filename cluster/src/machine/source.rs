@@ -29,7 +29,7 @@ pub struct Content {
     pub has_keys: bool,
     /// It has an append-only file, which keeps the data through a restart, but not the offset.
     pub has_log: bool,
-    /// It may have accepted a write since its start.
+    /// It may have accepted a write since its start, or has loaded the writes of its last run from its AOF.
     pub is_written: bool,
 }
 
@@ -48,7 +48,7 @@ impl Content {
                 .any(|line| line.starts_with("db") && line.contains(":keys=")),
             has_log: !is_zero("aof_enabled"),
             is_written: match field("rdb_changes_since_start") {
-                Some(changes) => changes != "0",
+                Some(changes) => changes != "0" || !is_zero("master_loaded_own_aof"),
                 // Redis and earlier releases only have a count that each save resets.
                 None => !is_zero("rdb_changes_since_last_save") || !is_zero("rdb_saves"),
             },
@@ -181,6 +181,11 @@ mod tests {
         for changes in [0, 2] {
             let saved = format!("rdb_saves:1\r\nrdb_changes_since_start:{changes}\r\n{info}");
             assert_eq!(Content::parse(&saved).unwrap().is_written, changes > 0);
+            assert!(
+                Content::parse(&format!("master_loaded_own_aof:1\r\n{saved}"))
+                    .unwrap()
+                    .is_written
+            );
         }
         assert_eq!(
             Content::parse("master_repl_offset:0"),

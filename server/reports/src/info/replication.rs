@@ -5,6 +5,7 @@ use super::{Report, Text};
 use engine::time::SteadyMillis;
 use replication::primary::Replica;
 use replication::replica::LinkState;
+use replication::restart::{Label, Source};
 use replication::{Primary, ReplicationId, ReplicationOffset, members};
 use storage::replication::replica::following::Report as Following;
 
@@ -27,7 +28,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         false => state.guard.claimants(),
     };
     let is_outdated = !restart_claims.is_empty();
-    let aof_position = state.guard.source().aof_position();
+    let source = state.guard.source();
     let mut claimants = state.members.ahead();
     claimants.extend(restart_claims);
     let primary = state.primary();
@@ -60,6 +61,10 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     text.line("second_repl_offset", second)
         .gauge("redis_second_repl_offset");
     backlog(report, &primary, text);
+    // Replicas of a cluster would otherwise take a lack of keys for a loss.
+    if source == Source::Aof(Label::Primary) {
+        text.switch("master_loaded_own_aof", true);
+    }
     if let Some(group) = state.guard.group() {
         text.line("sentinel_group", group);
         if let Some(host) = &report.settings.replication.announce_ip {
@@ -71,7 +76,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
             .following
             .report()
             .is_some_and(|link| !link.is_unrelated);
-        if let Some(position) = aof_position.filter(|_| is_related) {
+        if let Some(position) = source.aof_position().filter(|_| is_related) {
             text.line("slave_aof_position", position.to_string());
         }
     }
