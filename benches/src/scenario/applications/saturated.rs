@@ -75,7 +75,7 @@ impl Load {
         let start = recorder.recording().steps();
         let mut jobs = 0.0;
         // Each copy is one step ahead of the one before, so each leaves out that many steps at the ends.
-        while recorder.recording().steps() - start < 10 * copies {
+        while recorder.recording().steps() - start < 2 * copies {
             queue.begin(length)?;
             jobs += recorder.during(|| queue.finish())?;
         }
