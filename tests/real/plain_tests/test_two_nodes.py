@@ -161,6 +161,8 @@ class TwoNodes(PlainTest):
         self.assertEqual(self.clients[0](f"LPOP {A}jobs"), "job")
 
     def test_a_held_script_does_not_wait_for_a_later_migrate(self) -> None:
+        # A client that moves to another core just after its release waits for one more MIGRATE.
+        self.owner.set("shuffle-cores-us", 0)
         first, second, worker = (self.enterContext(contextlib.closing(Client(self.owner.port, PATIENCE))) for _ in range(3))
         number = worker(f"SET {A}1 1", f"SET {A}2 2", "CLIENT ID")
 
