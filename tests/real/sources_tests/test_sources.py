@@ -268,6 +268,17 @@ class Reaching(ImportTest):
             self.assertIn("same server", self.assert_tool(1, "import", f"redis://blind:p@{host}:{target.port}", "--to", target.address, "--replace"))
         self.assertEqual(target.ask("CONFIG", "GET", "import-mode")[1], "no")
 
+    def test_a_new_replica_is_not_taken_for_a_primary(self) -> None:
+        self.cluster.form([VALKEY])
+        source, replica = self.cluster.nodes[0], self.cluster.add(VALKEY)
+        source.ask("SET", "key", "value")
+        source.ask("CLUSTER", "MEET", "127.0.0.1", replica.port)
+        self.cluster.settle()
+        # The source hears nothing on the bus from now on, and has to keep its last view.
+        run(source, "CONFIG SET cluster-node-timeout 600000; DEBUG DROP-CLUSTER-PACKET-FILTER -2")
+        replica.ask("CLUSTER", "REPLICATE", source.id)
+        self.assertIn("Both sides are equal", self.assert_import(0, source, self.cluster.server(DARTER), "--once"))
+
     def test_import_mode_outlasts_neither_a_failover_nor_a_rewrite(self) -> None:
         source, target = self.pair()
         (file := target.folder / "darter.conf").touch()

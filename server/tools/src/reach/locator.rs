@@ -164,29 +164,31 @@ impl Locator {
     }
 
     /// `asked` may be a balancer, and the only address that the tool can reach.
-    fn connect_to_owners(&self, layout: Layout, asked: &Address) -> Result<Primaries> {
+    fn connect_to_owners(&self, mut layout: Layout, asked: &Address) -> Result<Primaries> {
         if layout.primaries.is_empty() {
             return Err(Trouble::Unsettled(format!(
                 "{asked} knows no owner of any slot"
             )));
         }
         let shows_ids = layout.is_moving.is_some();
-        let clients = layout
-            .primaries
-            .iter()
-            .map(|owner| match owner.id.filter(|_| shows_ids) {
+        let node_count = layout.primaries.len() + layout.members.len();
+        let mut clients = Vec::new();
+        for owner in std::mem::take(&mut layout.primaries) {
+            let mut client = match owner.id.filter(|_| shows_ids) {
                 Some(id) => {
                     let addresses = vec![owner.address.clone(), asked.clone()];
-                    reach_node(
-                        id,
-                        addresses,
-                        layout.primaries.len() + layout.members.len(),
-                        self.credentials(),
-                    )
+                    reach_node(id, addresses, node_count, self.credentials())?
                 }
-                None => Client::connect(&owner.address, self.credentials()),
-            });
-        let clients = clients.collect::<Result<_, _>>()?;
+                None => Client::connect(&owner.address, self.credentials())?,
+            };
+            // For some seconds, other nodes list a new replica as a primary without slots.
+            let is_replica = owner.slots.is_empty()
+                && Identity::of(&mut client)?.is_some_and(|server| server.role != Role::Primary);
+            if !is_replica {
+                layout.primaries.push(owner);
+                clients.push(client);
+            }
+        }
         self.known.replace(Known::Cluster {
             members: layout.members.clone(),
         });
