@@ -262,6 +262,7 @@ impl CoreForwarding {
         let (plain, client) = (client.forwarding.plain(), client_id(client.conn));
         let identity = &plain.identity;
         context.statistics.counts.forwarded += 1;
+        debug_assert!(plain.arrival.is_none(), "the machine knows the client");
         self.handle(context, event(Sender { client, identity }));
         plain.load = self.machine.load(client);
     }

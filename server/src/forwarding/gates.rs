@@ -404,6 +404,8 @@ pub(crate) fn revise_wait(
                 writes: table().row(command).flags.intersects(WRITES),
             };
             let (state, context) = current(core);
+            // It may have come from another core while it was blocked.
+            state.catch_up(context, &mut client);
             state.submit(context, &mut client, |it| Event::Displaced(it, job));
             // The client may have closed its sending side meanwhile.
             core.context.make_ready(conn);

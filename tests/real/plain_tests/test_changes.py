@@ -133,6 +133,25 @@ class Changes(PlainTest):
         with writing([node for node in group.nodes if node is not primary], (A,), kills=True):
             group.kill(primary)
 
+    def test_waits_that_have_changed_their_core_go_on_after_a_switch(self) -> None:
+        servers = self.new_servers()
+        primary = servers.server(DARTER, ["--cores", "3", "--shuffle-cores-us", "2000"])
+        servers.nodes.append(primary)
+        replica = servers.replicate(primary)
+        workers, readers = ([self.connect(primary) for _ in range(4)] for _ in range(2))
+        for worker, reader in zip(workers, readers):
+            worker.send("BLPOP jobs 0")
+            reader.send("XREAD BLOCK 0 STREAMS log $")
+        await_figure(primary, "blocked_clients", 8)
+        before = primary.figure("total_client_handovers")
+        until("the clients to move", lambda: primary.figure("total_client_handovers") >= before + 16)
+        primary.ask("FAILOVER")
+        await_figure(replica, "blocked_clients", 8)
+        self.connect(replica)("RPUSH jobs job job job job", "XADD log 1 f v")
+        for worker, reader in zip(workers, readers):
+            self.assertEqual(worker.read(), ["jobs", "job"])
+            self.assertEqual(reader.read(), [["log", [["1-0", ["f", "v"]]]]])
+
     def test_a_dead_node_delays_only_its_keys(self) -> None:
         cluster = self.new_servers(node_timeout=2000)
         cluster.options += ["--cluster-require-full-coverage", "no"]
