@@ -92,15 +92,19 @@ impl Cron {
         };
         let timer = SliceTimer::start(context);
         let mut end = slice;
+        // A look for due keys visits each database in use, so it must not be repeated for each batch that is only freed.
+        let mut may_have_due_keys = true;
         self.more = loop {
             let mut expired = 0;
             // The AOF records deletions only from the end of a load on.
             let storage = &context.process.storage;
-            match storage.append_only.replay.is_under_way() || storage.loading.keeps_clients() {
-                true => context.engine.shard().skip_expiry(now),
-                false => expired = context.engine.expire_some(now, BATCH),
+            if storage.append_only.replay.is_under_way() || storage.loading.keeps_clients() {
+                context.engine.shard().skip_expiry(now);
+            } else if may_have_due_keys {
+                expired = context.engine.expire_some(now, BATCH);
             }
             let shard = context.engine.shard();
+            may_have_due_keys = shard.is_expiry_behind();
             let is_counting = shard.advance_census();
             if !shard.free_some(batch) && !shard.is_expiry_behind() && !is_counting {
                 shard.report_dead_keys(false);
