@@ -11,6 +11,7 @@ use crate::job_queue::{JobQueue, Program};
 use crate::machine;
 use crate::replay::{Copies, Recorder, Recording};
 use crate::running::Running;
+use crate::scenario::replication::wait;
 use crate::table::{Table, figure};
 
 /// Part of the names of the channels on which Celery announces results. The other queues publish nothing to a subscriber.
@@ -110,6 +111,10 @@ impl Load {
         // A blocked worker of the last turn would take a job.
         client.run(&["CLIENT", "KILL", "TYPE", "normal"])?;
         client.run(&["FLUSHALL", "SYNC"])?;
+        // Darter frees the keys afterwards, which is no cost of the next jobs.
+        wait(server, Instant::now(), || {
+            Ok(client.info("memory", "lazyfree_pending_objects") == Some(0))
+        })?;
         let mut copies = Copies::new(server.address, &self.recordings)?;
         copies.play_until(self.measured.start)?;
         let server_before = machine::process_time(server.pid())?;
