@@ -40,8 +40,10 @@ clean_up() {
 trap clean_up EXIT
 
 # A container that runs within another one can't set higher limits.
+limits=(--ulimit nofile=2000:2000 --ulimit nproc=9000:9000)
+
 run_container() {
-    podman run --ulimit nofile=2000:2000 --ulimit nproc=9000:9000 "$@"
+    podman run "${limits[@]}" "$@"
 }
 
 fail() {
