@@ -93,6 +93,13 @@ impl ScriptSlots {
         }
     }
 
+    /// Takes a newer view if this node has lost slots in it. A write of the script to such a slot would be lost.
+    pub fn note_lost_slots(&mut self, view: &LocalView) {
+        if !self.view.mine.is_subset(&view.mine) {
+            self.view.clone_from(view);
+        }
+    }
+
     /// Checks a command of the script, which runs on `shard`.
     ///
     /// # Errors

@@ -89,6 +89,15 @@ impl Core {
         Exclusive(id)
     }
 
+    /// While all locks are held: the commands that wait for them on this shard, or in a transaction of this core.
+    pub fn waiting_commands(&self) -> impl Iterator<Item = (CommandId, Args<'_>)> {
+        self.transactions
+            .values()
+            .flat_map(|transaction| &transaction.units)
+            .filter_map(|unit| Some((unit.command?, unit.args.as_args())))
+            .chain(self.participant.parked_commands())
+    }
+
     /// True if a command may run under these locks.
     pub fn covers(&self, exclusive: Exclusive, command: CommandId, args: &Args<'_>) -> bool {
         let Some(transaction) = self.transactions.get(&exclusive.0) else {

@@ -452,6 +452,20 @@ impl Participant {
         (!parked.keeps).then_some(&parked.block)
     }
 
+    /// The commands that wait for locks here. Those of a transaction with several hops are known only to its coordinator.
+    pub(super) fn parked_commands(&self) -> impl Iterator<Item = (CommandId, Args<'_>)> {
+        self.parked.values().flat_map(|parked| {
+            let block = &parked.block;
+            block.ops.iter().filter_map(move |op| match op.kind {
+                OpKind::Run(command)
+                | OpKind::Step(command)
+                | OpKind::Script(command)
+                | OpKind::TryBlocking { command, .. } => Some((command, block.args(op))),
+                _ => None,
+            })
+        })
+    }
+
     /// Runs the operations that waited for the locks of `holder`. Returns the receiver of the answers, the block with
     /// them, and whether the holder keeps its locks.
     pub(super) fn run_parked(&mut self, holder: Holder, now: UnixMillis) -> (ShardId, Block, bool) {

@@ -132,6 +132,9 @@ fn report_stored(context: &mut CoreContext, is_from_log: bool) {
 
 fn reply_to_order(context: &mut CoreContext, asker: Asker, result: Result<String, String>) {
     context.tell_one(asker.core, move |core| {
+        if let Waiting::Script(locks) = asker.waiting {
+            core.scripting.note_lost_slots(locks);
+        }
         core.reply_to(asker.waiting, |_, reply| {
             reply.simple(&result.map_err(CommandError::with)?);
             Ok(())

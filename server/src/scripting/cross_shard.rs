@@ -232,6 +232,14 @@ impl CrossShardRuns {
         self.open.values().any(|run| !run.is_undoable)
     }
 
+    /// The commands and scripts of these runs that have not begun.
+    pub(crate) fn waiting_commands(&self) -> impl Iterator<Item = (CommandId, Args<'_>)> {
+        self.open
+            .values()
+            .flat_map(|run| &run.units)
+            .filter_map(|unit| Some((unit.command?, unit.args.as_args())))
+    }
+
     /// Stores one that waits for its locks, for a command or for its next time slice.
     fn put(&mut self, exclusive: Exclusive, run: Box<CrossShardRun>) {
         if matches!(&run.state, State::Script(_, waits) if waits.pause == Pause::Long) {
@@ -367,6 +375,15 @@ impl CoreScripts {
         // Such runs are rare, so their records cost nothing to speak of. But they would keep a tier from offloading.
         run.records_scripts = is_learning && context.engine.shard_ref().tier.is_none();
         self.cross_shard.put(exclusive, run);
+    }
+
+    /// Keeps the script with these locks out of the slots that it has just given up.
+    pub(crate) fn note_lost_slots(&mut self, exclusive: Exclusive) {
+        if let Some(run) = self.cross_shard.open.get_mut(&exclusive)
+            && let State::Script(_, waits) = &mut run.state
+        {
+            self.pool.borrow().note_lost_slots(waits);
+        }
     }
 
     /// Drops a transaction that was aborted before it got its locks.

@@ -145,6 +145,13 @@ impl Pool {
         self.view = Some(view);
     }
 
+    /// See [`ScriptSlots::note_lost_slots`].
+    pub(super) fn note_lost_slots(&self, waits: &mut SuspendedScript) {
+        if let (Some(slots), Some(view)) = (&mut waits.context.restrictions.slots, &self.view) {
+            slots.note_lost_slots(view);
+        }
+    }
+
     /// Determines the restrictions of a script that begins now.
     fn restrictions(
         &self,

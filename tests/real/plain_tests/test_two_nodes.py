@@ -256,3 +256,55 @@ class TwoNodes(PlainTest):
             *_, reply = [operator.read() for _ in range(4)]
             is_written = "OK" in [writer.read() for writer in writers]
             self.assertRegex(str(reply), "still hold keys" if is_written else "OK")
+
+    def race_with_script(self, code: str, *lines: str) -> tuple[str, str]:
+        """Runs `code` in a script while `lines` wait for its locks. Returns its reply, and the reply to the last line."""
+        operator, writer = (self.enterContext(contextlib.closing(Client(self.owner.port, PATIENCE))) for _ in range(2))
+        self.owner.set("busy-reply-threshold", 600_000)
+        number = writer("CLIENT ID")
+        writer.all(*lines[:-1])
+        # The script opens a slot as a signal, and goes on when the test has closed it.
+        signal = f"redis.call('cluster', 'setslot', 999, 'migrating', '{self.other.id}')"
+        wait = "while redis.call('cluster', 'nodes'):find('[999-', 1, true) do end"
+        operator.send(f'EVAL "{signal} {wait} {code}" 0')
+        until("the script's start", lambda: "[999-" in self.owner.ask("CLUSTER", "NODES"))
+        writer.send(lines[-1])
+        name = lines[-1].split()[0].lower()
+        until("the command's arrival", lambda: f"cmd={name} " in self.owner.ask("CLIENT", "LIST", "ID", number))
+        self.owner.ask("CLUSTER", "SETSLOT", 999, "STABLE")
+        return str(operator.read()), str(writer.read())
+
+    def test_a_script_keeps_a_slot_for_which_a_write_waits(self) -> None:
+        ways = [
+            ["SET @ 1"],
+            ["MSET @ 1 @2 2"],
+            ["TS.ADD @ 1 1"],
+            ["EVAL \"return redis.call('set', KEYS[1], 1)\" 1 @"],
+            ["MULTI", "SET @ 1", "EXEC"],
+            ["MULTI", "SET @ 1", "EXPIRE @ 1000", "DBSIZE", "EXEC"],
+            ["MULTI", 'EVAL "return 1" 0', "SET @ 1", "EXEC"],
+            ["MULTI", "INFO cluster", "SET @ 1", "EXEC"],
+        ]
+        for slot, way in enumerate(ways * 2):
+            with self.subTest(slot=slot, way=way):
+                change = f"redis.call('cluster', 'setslot', {slot}, '%s', '{self.other.id}')"
+                opening = change % "migrating" if slot >= len(ways) else ""
+                replies = self.race_with_script(f"{opening} return {change % 'node'}", *(line.replace("@", tag_of(slot)) for line in way))
+                self.assertRegex(replies[0], "still hold keys")
+                self.assertEqual(self.owner.ask("CLUSTER", "COUNTKEYSINSLOT", slot), 2 if "MSET" in way[0] else 1)
+
+    def test_a_script_gives_a_slot_away_while_other_commands_wait(self) -> None:
+        for slot, line in enumerate([f"GET {tag_of(0)}", f"SET {tag_of(100)} 1", "DBSIZE"]):
+            replies = self.race_with_script(f"return redis.call('cluster', 'setslot', {slot}, 'node', '{self.other.id}')", line)
+            self.assertEqual(replies[0], "OK", line)
+        self.assertEqual(self.owner.ask("INCR", tag_of(100)), 2)
+
+    def test_a_script_does_not_write_to_a_slot_that_it_has_given_away(self) -> None:
+        code = "redis.call('cluster', 'setslot', 0, 'node', ARGV[1]) return redis.call('set', KEYS[1], 1)"
+        with self.assertRaisesRegex(ReplyError, "non local key"):
+            self.owner.ask("EVAL", code, 1, tag_of(0), self.other.id)
+
+    def test_a_script_flushes_no_slots_while_a_write_waits(self) -> None:
+        replies = self.race_with_script("return redis.call('cluster', 'flushslots')", f"SET {A} 1")
+        self.assertRegex(replies[0], "DB must be empty")
+        self.assertEqual(replies[1], "OK")

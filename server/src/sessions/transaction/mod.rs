@@ -110,6 +110,17 @@ impl ClientTransaction {
         }
     }
 
+    /// The remaining commands of an EXEC that runs in steps, while it does not hold the locks.
+    pub(crate) fn waiting_commands(&self) -> impl Iterator<Item = (CommandId, Args<'_>)> {
+        self.0
+            .iter()
+            .filter_map(|state| state.assembly.as_ref())
+            .filter(|assembly| !matches!(assembly.locks, Locks::Unneeded | Locks::Held(_)))
+            .flat_map(|assembly| assembly.queue.iter().zip(&assembly.pieces))
+            .filter(|(_, reply)| reply.is_none())
+            .map(|(queued, _)| (queued.command, queued.args.as_args()))
+    }
+
     /// True while an EXEC runs in steps.
     pub(super) fn needs_connection(&mut self) -> bool {
         self.assembly()
