@@ -5,6 +5,9 @@ use super::{Action, Level, Machine};
 use crate::bus::{Body, Extensions, Header, Heartbeat, Kind, LinkId, MessageFlags};
 use crate::nodes::{Address, Endpoint, Health, NodeFlags, NodeId, NodeKey, Role};
 
+/// Number of a node's former endpoints at which it is searched for. Each running copy of the node takes one.
+const MAX_FORMER_ENDPOINTS: usize = 4;
+
 impl Machine {
     /// Handles a PING, PONG or MEET.
     pub(super) fn take_heartbeat(
@@ -165,8 +168,14 @@ impl Machine {
         }
         let line = format!("{} is at {endpoint} now", self.label(key));
         self.log_about(key, Level::Notice, line);
-        self.table[key].endpoint = endpoint;
-        let contact = &mut self.table[key].contact;
+        let node = &mut self.table[key];
+        let contact = &mut node.contact;
+        contact
+            .former_endpoints
+            .retain(|former| *former != endpoint);
+        let left = std::mem::replace(&mut node.endpoint, endpoint);
+        contact.former_endpoints.insert(0, left);
+        contact.former_endpoints.truncate(MAX_FORMER_ENDPOINTS);
         (contact.wrong_address_since, contact.tried) = (None, None);
         if let Some(link) = contact.link {
             self.close_link(link);

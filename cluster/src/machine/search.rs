@@ -1,4 +1,4 @@
-//! Search for nodes that have left their addresses, by their host names and by `cluster-seeds`.
+//! Search for nodes that have left their addresses, by their host names, by `cluster-seeds`, and at their former addresses.
 //!
 //! ```text
 //!   a node is missing ──> Resolve ──> a probe to each address ── PONG with the id of a missing node ──> its new address
@@ -49,7 +49,7 @@ pub(super) struct Search {
 }
 
 impl Machine {
-    /// True if the search could find this node at another address.
+    /// True if the search could find this node at a new address.
     pub(super) fn is_searchable(&self, node: &Node) -> bool {
         node.host_name.is_some() || !self.settings.seeds.is_empty()
     }
@@ -66,7 +66,9 @@ impl Machine {
     fn missing(&self) -> impl Iterator<Item = (&Node, i64)> {
         self.table.others().filter_map(|(_, node)| {
             let time = self.now.steady.0 - node.contact.asked?.0;
-            let is_missing = time >= DELAY && self.is_searchable(node) && !self.is_located(node);
+            let may_be_found =
+                self.is_searchable(node) || !node.contact.former_endpoints.is_empty();
+            let is_missing = time >= DELAY && may_be_found && !self.is_located(node);
             is_missing.then_some((node, time))
         })
     }
@@ -119,7 +121,11 @@ impl Machine {
         let names = self
             .missing()
             .filter_map(|(node, _)| Some(node.host_name.as_ref()?.to_string()));
-        let hosts: OrderedSet<String> = seeds.chain(names).collect();
+        let former = self
+            .missing()
+            .flat_map(|(node, _)| &node.contact.former_endpoints)
+            .filter_map(|endpoint| Some(endpoint.address.as_ref()?.as_str().to_owned()));
+        let hosts: OrderedSet<String> = seeds.chain(names).chain(former).collect();
         self.search.waiting.extend(hosts);
         self.search.began = Some(now);
         self.begin_lookups();
@@ -162,6 +168,11 @@ impl Machine {
             let name = node.host_name.as_ref();
             if name.is_some_and(|name| name.as_str() == host) {
                 ports.insert(node.endpoint.bus_port);
+            }
+            for former in &node.contact.former_endpoints {
+                if former.address_text() == host {
+                    ports.insert(former.bus_port);
+                }
             }
         }
         for seed in self.settings.seeds.iter().filter(|seed| seed.host == host) {

@@ -75,6 +75,8 @@ pub struct Contact {
     pub alive: Option<SteadyMillis>,
     /// The id at its address is another one. The address is tried again from time to time.
     pub wrong_address_since: Option<SteadyMillis>,
+    /// The last endpoints that it has left, the latest first. It is still at one of them if a copy with its id has caused the move.
+    pub former_endpoints: Vec<Endpoint>,
     /// Time of the last attempt to connect.
     pub tried: Option<SteadyMillis>,
     /// MEETs that are sent at most until the node shows with a PING that it knows this one.

@@ -177,3 +177,50 @@ fn a_name_that_leads_to_a_stranger_changes_nothing_on_either_side() {
         Ok(())
     });
 }
+
+#[test]
+fn nodes_find_each_other_again_after_their_copies_have_stopped() {
+    const NODES: usize = 3;
+    let script: Script = |world| {
+        // A copy serves the same slots as its original.
+        world.mix.is_managed = true;
+        // No PING of an original may take its address back.
+        for original in 0..NODES {
+            world.split(|server| server == original);
+            world.break_conns_of(original);
+        }
+        let copies = NODES..NODES * (2 + world.dice.below(2) as usize);
+        for number in copies.clone() {
+            let original = &world.servers[number % NODES];
+            let mut copy = Server::new(number, original.settings.clone());
+            copy.disk.file.clone_from(&original.disk.file);
+            world.servers.push(copy);
+            world.answers.push(None);
+            world.start(number);
+        }
+        world.run(3 * TIMEOUT)?;
+        let second = world.id(1);
+        let endpoint = |world: &mut World, server: usize| {
+            Some(world.overview(server).node(&second)?.endpoint.clone())
+        };
+        assert_ne!(endpoint(world, 0), endpoint(world, 1));
+        for number in copies {
+            world.crash(number, true);
+            // No attempt to connect may lead to a server that is removed.
+            world.servers[number].settings.bus_port = 0;
+        }
+        world.heal();
+        world.run(TIMEOUT)?;
+        world.servers.truncate(NODES);
+        Ok(())
+    };
+    for seed in 0..SEEDS {
+        run(
+            seed,
+            Mix::scripted(NODES, 0, TIMEOUT),
+            Means::Nothing,
+            script,
+        )
+        .unwrap_or_else(|log| panic!("{log}"));
+    }
+}
