@@ -21,6 +21,14 @@ pub struct Former {
     pub end: ReplicationOffset,
 }
 
+impl Former {
+    /// The end of a snapshot that has stored no position.
+    pub const NONE: Former = Former {
+        id: ReplicationId::NONE,
+        end: ReplicationOffset(0),
+    };
+}
+
 /// Answer to a replica that requests a partial resync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resync {

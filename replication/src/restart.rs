@@ -177,6 +177,14 @@ impl Restart {
         }
     }
 
+    /// The end of the loaded snapshot, while a replica is known to have newer data.
+    pub fn outdated_snapshot(&self) -> Option<Former> {
+        match (self.standing(), self.gap) {
+            (Standing::Outdated, Gap::After(end)) => Some(end),
+            _ => None,
+        }
+    }
+
     /// True if the caller has to look whether the first write has happened.
     pub fn may_have_changed(&self) -> bool {
         self.may_have_changed
@@ -335,7 +343,9 @@ mod tests {
         let mut restart = Restart::new(Gap::After(Former { id, end }), SteadyMillis(0));
         assert!(ask(&mut restart, 1, Holding::Keys, 50, 0));
         assert_eq!(standing(&mut restart, 2, REUNION), Standing::Open);
+        assert_eq!(restart.outdated_snapshot(), None);
         assert!(!ask(&mut restart, 2, Holding::Keys, 51, REUNION));
+        assert_eq!(restart.outdated_snapshot(), Some(Former { id, end }));
         assert_eq!(restart.standing(), Standing::Outdated);
     }
 

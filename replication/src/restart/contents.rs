@@ -2,7 +2,6 @@
 
 use super::{AofPosition, Gap, Holding, Label};
 use crate::history::Former;
-use crate::{ReplicationId, ReplicationOffset};
 
 /// Time in milliseconds after the loss of its link in which a replica is taken to be newer than a snapshot of another history.
 /// Later, the primary may have dropped its backlog, and its offset with it.
@@ -19,10 +18,14 @@ pub enum Source {
 }
 
 impl Source {
-    /// The position of the data, if it comes from the AOF of a replica.
+    /// The position of the data, if it comes from an AOF that has one.
     pub fn aof_position(self) -> Option<AofPosition> {
         match self {
             Source::Aof(Label::Replica(position)) => Some(position),
+            Source::Aof(Label::Snapshot(end)) if end != Former::NONE => Some(AofPosition {
+                history: end.id,
+                offset: end.end,
+            }),
             Source::Aof(_) | Source::Other => None,
         }
     }
@@ -43,22 +46,22 @@ impl Contents {
     /// True if the loaded files show that a lack of keys is no loss.
     pub fn may_be_empty(self, source: Source) -> bool {
         match source {
+            Source::Aof(Label::Snapshot(_)) | Source::Other => false,
             // A primary accepts a change only by becoming trusted. The label takes the place of the changes that a rewrite drops.
             Source::Aof(label) => self.changes > 0 || label == Label::Primary,
-            Source::Other => false,
         }
     }
 
     /// The data that a primary may lack after loading these contents. `snapshot_end` is the position that its snapshot has stored.
     pub fn gap(self, source: Source, snapshot_end: Option<Former>) -> Option<Gap> {
+        if let Source::Aof(Label::Snapshot(end)) = source {
+            return self.gap(Source::Other, Some(end));
+        }
         let has_data = self.has_keys || self.has_definitions;
         if (source != Source::Other && has_data) || self.may_be_empty(source) {
             None
         } else if self.has_keys {
-            Some(Gap::After(snapshot_end.unwrap_or(Former {
-                id: ReplicationId::NONE,
-                end: ReplicationOffset::default(),
-            })))
+            Some(Gap::After(snapshot_end.unwrap_or(Former::NONE)))
         } else {
             Some(Gap::Everything)
         }
@@ -81,6 +84,7 @@ impl Contents {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{ReplicationId, ReplicationOffset};
 
     const EMPTY: Contents = Contents {
         has_keys: false,
@@ -115,6 +119,8 @@ mod tests {
             assert_eq!(contents.gap(Source::Aof(Label::Unknown), None), with_aof);
             assert_eq!(contents.gap(Source::Aof(Label::Primary), None), None);
             assert_eq!(contents.gap(Source::Other, Some(end)), Some(without_aof));
+            let adopted = Source::Aof(Label::Snapshot(end));
+            assert_eq!(contents.gap(adopted, None), Some(without_aof));
         }
     }
 

@@ -3,10 +3,11 @@
 //! Labels are annotations, which other servers skip. The last one counts:
 //!
 //! ```text
-//!   #DATA:primary     a primary that had lost nothing has kept the file
-//!   #DATA:4711@<id>   a replica has kept it, and had applied the history <id> up to 4711
-//!   #DATA:4711        the same, in the history of the label before
-//!   #DATA:-           nothing is known
+//!   #DATA:primary              a primary that had lost nothing has kept the file
+//!   #DATA:4711@<id>            a replica has kept it, and had applied the history <id> up to 4711
+//!   #DATA:4711                 the same, in the history of the label before
+//!   #DATA:snapshot:4711@<id>   it has only a snapshot that ends there, which may be older than the data of the replicas
+//!   #DATA:-                    nothing is known
 //! ```
 //!
 //! A label only decides whose data survives a restart. Its offset may be some milliseconds ahead of the file or behind it,
@@ -14,11 +15,15 @@
 
 use std::fmt;
 
+use crate::history::Former;
 use crate::primary::ResyncRequest;
 use crate::{ReplicationId, ReplicationOffset};
 
 const PREFIX: &str = "#DATA:";
 const CAPABILITY: &str = "aof-position:";
+const SNAPSHOT: &str = "snapshot:";
+/// The commands by which a server records expiries and evictions, even while it serves no client.
+const EXPIRY_COMMANDS: [&[u8]; 6] = [b"SELECT", b"MULTI", b"EXEC", b"DEL", b"UNLINK", b"HDEL"];
 
 /// The point of its primary's stream at which a replica last wrote to its AOF.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +77,8 @@ pub enum Label {
     Primary,
     /// The data of a replica.
     Replica(AofPosition),
+    /// The data of a snapshot with this end. The next start has to compare it with the replicas, like the snapshot itself.
+    Snapshot(Former),
 }
 
 impl Label {
@@ -81,10 +88,19 @@ impl Label {
             _ if self == former => String::new(),
             (_, Label::Unknown) => format!("{PREFIX}-\r\n"),
             (_, Label::Primary) => format!("{PREFIX}primary\r\n"),
+            (_, Label::Snapshot(Former { id, end })) => format!("{PREFIX}{SNAPSHOT}{end}@{id}\r\n"),
             (Label::Replica(old), Label::Replica(new)) if old.history == new.history => {
                 format!("{PREFIX}{}\r\n", new.offset)
             }
             (_, Label::Replica(position)) => format!("{PREFIX}{position}\r\n"),
+        }
+    }
+
+    /// Reads the name of a command. Other servers append writes without ending the label of a snapshot, and so does the journal.
+    #[inline]
+    pub fn pass(&mut self, command: &[u8]) {
+        if matches!(self, Label::Snapshot(_)) && !EXPIRY_COMMANDS.contains(&command) {
+            *self = Label::Unknown;
         }
     }
 
@@ -94,6 +110,13 @@ impl Label {
             return;
         };
         let text = std::str::from_utf8(text).unwrap_or_default().trim_end();
+        if let Some(position) = text.strip_prefix(SNAPSHOT).and_then(AofPosition::parse) {
+            *self = Label::Snapshot(Former {
+                id: position.history,
+                end: position.offset,
+            });
+            return;
+        }
         *self = match (*self, text.parse::<u64>()) {
             _ if text == "primary" => Label::Primary,
             (Label::Replica(former), Ok(offset)) => Label::Replica(AofPosition {
@@ -124,6 +147,11 @@ mod tests {
             replica(1, 5),
             replica(1, 9),
             replica(2, 9),
+            Label::Snapshot(Former::NONE),
+            Label::Snapshot(Former {
+                id: ReplicationId::from_random([1; 20]),
+                end: ReplicationOffset(5),
+            }),
         ];
         for former in labels {
             for label in labels {
@@ -132,6 +160,20 @@ mod tests {
                 found.read(b"#TS:7\r\n");
                 assert_eq!(found, label, "after {former:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_write_ends_only_the_label_of_a_snapshot() {
+        let snapshot = Label::Snapshot(Former::NONE);
+        for (mut label, command, expected) in [
+            (snapshot, b"DEL", snapshot),
+            (snapshot, b"SET", Label::Unknown),
+            (Label::Primary, b"SET", Label::Primary),
+            (replica(1, 5), b"SET", replica(1, 5)),
+        ] {
+            label.pass(command);
+            assert_eq!(label, expected);
         }
     }
 

@@ -34,6 +34,9 @@ fn change<T>(context: &mut CoreContext, work: impl FnOnce(&mut State) -> T) -> T
     let before = state.stage.standing();
     let result = work(&mut state);
     let after = state.stage.standing();
+    if before != after {
+        labels::label_standing(context, &state.stage);
+    }
     guard.publish(after);
     drop(state);
     if before == after {

@@ -396,13 +396,11 @@ fn soak_a_restarted_replica_outdates_a_snapshot_from_the_time_without_a_backlog(
     assert_restarted_replica_keeps_a_write(&mut pair);
 }
 
-#[test]
-#[ignore = "starts processes"]
-fn a_snapshot_in_place_of_a_lost_aof_is_outdated() {
-    let files = Scene::new("lost-aof-files");
+/// A primary that has lost its AOF in `files`, and has restarted from a snapshot without its replica's key `b`.
+fn pair_with_lost_aof(name: &str, files: &Scene) -> Pair {
     let options = ["--appendonly", "yes", "--dir", &files.path("")];
     let mut pair = Pair::with_options(
-        "lost-aof",
+        name,
         Watcher::Darter,
         &options,
         &["--replica-priority", "0"],
@@ -416,7 +414,36 @@ fn a_snapshot_in_place_of_a_lost_aof_is_outdated() {
     std::fs::remove_dir_all(files.path("appendonlydir")).expect("the AOF exists");
     pair.primary.restart();
     pair.until_primary_is_outdated();
+    pair
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_snapshot_in_place_of_a_lost_aof_is_outdated_at_each_start() {
+    let files = Scene::new("lost-aof-files");
+    let mut pair = pair_with_lost_aof("lost-aof", &files);
+    // A replica that reports late has the label written anew, which a kill could overtake.
+    let _ = connect(pair.primary.address()).ask("SHUTDOWN");
+    pair.primary.restart();
+    pair.until_primary_is_outdated();
+    rewrite_aof(&pair.primary);
+    pair.restart_primary();
+    pair.until_primary_is_outdated();
     assert_eq!(say(&pair.replica, "GET b").number(), Some(2));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_snapshot_that_was_ordered_to_serve_is_trusted_after_a_restart() {
+    let files = Scene::new("kept-snapshot-files");
+    let mut pair = pair_with_lost_aof("kept-snapshot", &files);
+    let _ = connect(pair.replica.address()).ask("SHUTDOWN SAVE");
+    assert!(say(&pair.primary, "REPLICAOF NO ONE").is_ok());
+    let _ = connect(pair.primary.address()).ask("SHUTDOWN");
+    pair.primary.restart();
+    pair.replica.restart();
+    until_linked(&mut connect(pair.replica.address()));
+    assert_eq!(say(&pair.replica, "EXISTS a b"), Reply::Integer(1));
 }
 
 fn until_aof_is_rewritten(server: &Server) {

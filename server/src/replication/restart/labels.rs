@@ -1,9 +1,10 @@
-//! Decides on core 0 when the AOF gets a [`Label`].
+//! Decides when the AOF gets a [`Label`].
 //!
 //! | Server | Gets a label |
 //! |---|---|
 //! | a replica in a Sentinel's group | with its writes, at a partial resync, and at a rewrite, which also follows each full sync |
 //! | a trusted primary in such a group or in a cluster | at its promotion, and at a rewrite |
+//! | a primary with an outdated snapshot | when it learns that, and at a rewrite. The label ends when it serves |
 
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -13,6 +14,7 @@ use crate::replication::replica::link::Followed;
 use persistence::log::Batch;
 use replication::restart::{AofPosition, Label, Standing};
 use storage::aof::orders::Order;
+use storage::replication::guard::Stage;
 
 impl CoreReplication {
     /// The label that belongs after a batch of the log.
@@ -33,6 +35,28 @@ pub(crate) fn label_rewrite(core: &ServerCore) {
         .is_none_or(|cluster| cluster.view.may_be_copied)
     {
         label_as_primary(&core.context);
+        let state = core.context.process.replication.guard.lock();
+        label_if_outdated(&core.context, &state.stage);
+    }
+}
+
+/// Adapts the label to a new standing. The caller holds the lock of `stage`, so that labels keep the order of the changes.
+pub(super) fn label_standing(context: &CoreContext, stage: &Stage) {
+    let append_only = &context.process.storage.append_only;
+    // Heartbeats alone take the replicas of a serving primary beyond its snapshot, so they would outdate it at each restart.
+    if matches!(stage.standing(), Standing::Open | Standing::Trusted) && append_only.has_file() {
+        append_only.order(Order::EndSnapshotLabel);
+    }
+    label_if_outdated(context, stage);
+}
+
+fn label_if_outdated(context: &CoreContext, stage: &Stage) {
+    if let Some(end) = stage.outdated_snapshot()
+        && !context.process.replication.following.is_replica()
+        && takes_labels(context)
+    {
+        let append_only = &context.process.storage.append_only;
+        append_only.order(Order::Label(Label::Snapshot(end)));
     }
 }
 

@@ -305,6 +305,7 @@ impl FileLoader<'_> {
                 Ok(Unit::Command(role, args)) => match self.take(role, &args, run)? {
                     Taken::Refused(refusal) => return Err(self.refused(&refusal, scanner.offset())),
                     Taken::Yes => {
+                        label.pass(args.at(0));
                         notes.pass((scanner.whole() - before) as usize);
                         let loading = &self.loader.storage.loading;
                         run.is_flushed()

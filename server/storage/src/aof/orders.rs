@@ -22,6 +22,8 @@ pub enum Order {
     Note(PendingNote),
     /// Append a label.
     Label(Label),
+    /// Revoke the last label if it is that of a snapshot.
+    EndSnapshotLabel,
     /// Open the last listed increment, or create and list a first one. If that fails, the process exits.
     Open {
         /// State in which the load has found that increment.

@@ -16,6 +16,7 @@ use persistence::rdb::format::Version;
 use persistence::snapshot::file::{SnapshotFile, Target};
 use persistence::snapshot::header::Header;
 use persistence::snapshot::{LoadFault, unpacked};
+use replication::restart::Label;
 use runtime::clock::unix_now;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -94,6 +95,7 @@ pub fn adopt_snapshot(
     storage: &Storage,
     settings: &Settings,
     length: u64,
+    label: Label,
 ) -> Result<Manifest, String> {
     create_and_hold(storage, settings)?;
     let (disk, temp) = (&*storage.disk, target(settings).temp);
@@ -111,6 +113,11 @@ pub fn adopt_snapshot(
         }
         let folder = load::folder(settings);
         let mut appender = Appender::new(storage.disk.clone(), folder, Manifest::default());
+        // A base that was listed before its label would be trusted after a kill.
+        if label != Label::Unknown {
+            appender.begin_apart()?;
+            appender.append(label.line_after(Label::Unknown).as_bytes())?;
+        }
         let (base, _) = appender.adopt_base(&temp, wanted.aof_use_rdb_preamble)?;
         tracing::info!(file = %base, "Creating AOF base file {base} from {}", snapshot.display());
         Ok(appender.manifest().clone())

@@ -294,6 +294,7 @@ impl Writer {
             Order::Append(batch, excerpt, note, label) => self.take(batch, excerpt, note, label),
             Order::Note(note) => self.take_annotation(Some(note), None),
             Order::Label(label) => self.take_annotation(None, Some(label)),
+            Order::EndSnapshotLabel => self.end_snapshot_label(),
             Order::Open { end, done } => {
                 self.label = end.label;
                 (self.repair, self.notes) = (end.repair, end.notes);
@@ -348,6 +349,13 @@ impl Writer {
             label,
             ..Pending::default()
         });
+    }
+
+    fn end_snapshot_label(&mut self) {
+        let queued = self.pending.iter().rev().find_map(|pending| pending.label);
+        if matches!(queued.unwrap_or(self.label), Label::Snapshot(_)) {
+            self.take_annotation(None, Some(Label::Unknown));
+        }
     }
 
     /// Queues a batch for writing, cut at each mark where an increment begins.

@@ -4,6 +4,7 @@ use config::value::Text;
 use parking_lot::{Mutex, MutexGuard};
 use peers::named_primary::Inquiry;
 use replication::ReplicationId;
+use replication::history::Former;
 use replication::id::GroupMark;
 use replication::restart::{Holding, ReplicaAddress, Restart, Source, Standing};
 use std::sync::OnceLock;
@@ -59,6 +60,14 @@ impl Stage {
             Stage::Starting => Standing::Waiting,
             Stage::Restarted(restart) => restart.standing(),
             Stage::Trusted => Standing::Trusted,
+        }
+    }
+
+    /// See [`Restart::outdated_snapshot`].
+    pub fn outdated_snapshot(&self) -> Option<Former> {
+        match self {
+            Stage::Restarted(restart) => restart.outdated_snapshot(),
+            Stage::Starting | Stage::Trusted => None,
         }
     }
 }

@@ -159,6 +159,15 @@ impl ReplicationState {
         self.note(&primary);
     }
 
+    /// Begins a history after the end of a snapshot, so that Sentinels can compare the offsets of the replicas. It allows no
+    /// partial resync from there, as keys may have expired since.
+    pub(crate) fn descend_from(&self, snapshot_end: replication::history::Former) {
+        if snapshot_end.id != ReplicationId::NONE {
+            let id = self.id_after(snapshot_end.id);
+            self.history().replace(id, snapshot_end.end);
+        }
+    }
+
     /// Continues the history of the data that a replica has loaded at its start.
     pub(crate) fn restore_on_replica(&self, position: Position) {
         self.history().replace(position.id, position.offset);

@@ -22,9 +22,10 @@ use engine::shard::DbIndex;
 use persistence::aof::manifest::Manifest;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
+use replication::history::Former;
 use replication::members::stored::{Note, Notes};
 use replication::position::Position;
-use replication::restart::Source;
+use replication::restart::{Label, Source};
 use runtime::clock::{Instant, steady_now};
 use std::io::ErrorKind;
 use std::path::Path;
@@ -240,8 +241,24 @@ fn load_first_base(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<
     if storage.threads.are_ending() {
         return Ok(());
     }
-    let manifest = aof::start::adopt_snapshot(storage, settings, length)?;
-    aof::start::go_on(storage, manifest, LogEnd::default())
+    let end = LogEnd {
+        label: first_label(storage, settings),
+        ..LogEnd::default()
+    };
+    let manifest = aof::start::adopt_snapshot(storage, settings, length, end.label)?;
+    aof::start::go_on(storage, manifest, end)
+}
+
+/// The label of an AOF that begins with the snapshot.
+fn first_label(storage: &Storage, settings: &Settings) -> Label {
+    if storage.replication.guard.group().is_none() {
+        return Label::Unknown;
+    }
+    let position = load::position(storage, settings, settings.snapshot.dbfilename.as_path());
+    Label::Snapshot(position.map_or(Former::NONE, |position| Former {
+        id: position.id,
+        end: position.offset,
+    }))
 }
 
 fn load_log(
@@ -266,7 +283,16 @@ fn load_log(
         }
         None => end.notes = Notes::default(),
     }
-    storage.replication.guard.lock().source = Source::Aof(end.label);
+    let state = &storage.replication;
+    if let Label::Snapshot(snapshot_end) = end.label {
+        if state.guard.group().is_none() {
+            // Nothing would end the label, and a rewrite would repeat it after later writes.
+            end.label = Label::Unknown;
+        } else if end.notes.last().is_none() && !state.following.is_replica() {
+            state.descend_from(snapshot_end);
+        }
+    }
+    state.guard.lock().source = Source::Aof(end.label);
     aof::start::go_on(storage, manifest, end)
 }
 
