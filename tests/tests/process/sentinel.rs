@@ -492,6 +492,21 @@ fn the_aof_of_a_restarted_replica_outdates_an_older_snapshot() {
 
 #[test]
 #[ignore = "starts processes"]
+fn a_snapshot_stays_outdated_after_a_shutdown_with_save_points() {
+    let mut pair = pair_with_aof_on_replica("outdated-shutdown");
+    until("a snapshot is saved", || say(&pair.primary, "SAVE").is_ok());
+    assert_restarted_replica_keeps_a_write(&mut pair);
+    let mut client = connect(pair.primary.address());
+    client.queue_words(&["CONFIG", "SET", "save", "3600 1"]);
+    assert!(client.flush().expect("the server answers")[0].is_ok());
+    let _ = client.ask("SHUTDOWN");
+    pair.primary.restart();
+    pair.until_primary_is_outdated();
+    assert_eq!(say(&pair.replica, "GET b").number(), Some(2));
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn a_replica_with_an_older_aof_copies_a_snapshot() {
     let mut pair = pair_with_aof_on_replica("older-aof");
     let _ = connect(pair.replica.address()).ask("SHUTDOWN");

@@ -160,11 +160,21 @@ fn awaits_flush(core: &mut ServerCore, attempt: Attempt) -> bool {
         && context.steady.0 < attempt.deadline.0 + FLUSH_GRACE
 }
 
+/// True if a save would only store the loaded data under a later history, which the next start would take for newer than the
+/// data of a restarted replica.
+fn has_outdated_snapshot(context: &CoreContext) -> bool {
+    let state = &context.process.replication;
+    !state.following.is_replica() && state.guard.lock().stage.outdated_snapshot().is_some()
+}
+
 fn wants_last_snapshot(core: &ServerCore, options: ShutdownOptions) -> bool {
     let is_asked = match options.save {
         SaveOnSignal::Save => true,
         SaveOnSignal::Nosave => false,
-        SaveOnSignal::Default => !core.context.settings.snapshot.save.0.is_empty(),
+        SaveOnSignal::Default => {
+            !core.context.settings.snapshot.save.0.is_empty()
+                && !has_outdated_snapshot(&core.context)
+        }
     };
     // A Sentinel may share its directory with a server, whose file it must not replace.
     is_asked && !core.context.process.storage.loading.is_under_way() && core.sentinel.is_none()
