@@ -25,6 +25,15 @@ AWAITED_REPLICA = """%s
             fail "Node $slave_id does not synchronize with its primary"
         }""" % NEW_REPLICA
 
+# A test lets a replica sleep and then close its link, so that it misses writes and must lose the election. Darter still applies what
+# has arrived meanwhile. So the link is closed before the writes, and a wrong login keeps it closed.
+LAGGING_REPLICA = [
+    ("R 10 debug sleep 10", "R 10 config set masteruser nobody masterauth wrong"),
+    ("R 10 exec", "R 10 exec; set closed [R 10 read]"),
+    ("assert {[R 10 read] eq", "assert {$closed eq"),
+    ("kill_instance redis 0", "kill_instance redis 0; R 10 config set masteruser {} masterauth {}"),
+]
+
 
 class ClusterRun(InstancesRun):
     """A run of units in one mode."""
@@ -38,6 +47,7 @@ class ClusterRun(InstancesRun):
     def adapt(self, units: pathlib.Path) -> None:
         for name in PUBLIC_NAMES:
             replace(units / name, [(".com", ".invalid")])
+        replace(units / "05-slave-selection.tcl", LAGGING_REPLICA)
         procedures = self.folder / "cluster.tcl"
         text = tree.replaced(procedures, [(NEW_REPLICA, AWAITED_REPLICA)])
         # It is a link into the cache.
