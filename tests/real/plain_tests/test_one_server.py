@@ -175,12 +175,15 @@ class OneServer:
         await_figure(self.owner, "tracking_clients", 0)
 
     def test_a_cache_is_emptied_if_invalidations_may_be_missing(self) -> None:
-        for change in (lambda: self.owner.ask("CLIENT", "KILL", "NAME", "plain-port"), self.switch):
-            client = self.connect(self.front)
-            client("HELLO 3", "CLIENT TRACKING ON", f"GET {A}")
-            change()
-            self.connect(self.front)(f"GET {A}")
-            self.assertEqual(client.read(), INVALIDATE_ALL)
+        client = self.connect(self.front)
+        client("HELLO 3", "CLIENT TRACKING ON", f"GET {A}")
+        self.owner.ask("CLIENT", "KILL", "NAME", "plain-port")
+        self.assertEqual(client.read(), INVALIDATE_ALL)
+        client = self.connect(self.front)
+        client("HELLO 3", "CLIENT TRACKING ON", f"GET {A}")
+        self.switch()
+        # Behind a former primary, each core learns of the new one only from the commands of its own clients.
+        self.assertIn(INVALIDATE_ALL, [client(f"GET {A}"), client.read()])
 
     def test_a_subscription_within_a_transaction_is_counted_at_once(self) -> None:
         publisher = self.connect(self.owner)
@@ -288,6 +291,14 @@ class InGroup(OneServer, PlainTest):
     def test_random_commands(self) -> None:
         self.servers.replicate(self.front)
         self.compare_with_redis(contextlib.nullcontext())
+
+    def test_a_former_primary_invalidates_the_keys_of_a_silent_client(self) -> None:
+        clients = [self.connect(self.front) for _ in range(2)]
+        for client, mode in zip(clients, ("", "BCAST"), strict=True):
+            client("HELLO 3", f"CLIENT TRACKING ON {mode}", f"GET {A}")
+        self.switch()
+        self.replica.ask("SET", A, 1)
+        self.assertEqual([client.read() for client in clients], [invalidation(A)] * 2)
 
     def test_each_client_has_its_own_limit_of_replies(self) -> None:
         for node in self.servers.nodes:
