@@ -167,10 +167,15 @@ has_newer_servers() {
 
 # Only long runs repay the time for an optimized build of the tests.
 many_seeds_steps() {
-    local first batch=2000 run=(timeout 3600 cargo test --no-fail-fast --workspace --profile quick)
-    step "simulations with many seeds" env SIM_SEEDS="${SIM_SEEDS:-20000}" "${run[@]}" --test simulation --test protocols -- --include-ignored --skip whole_server::
+    local first seeds=${SIM_SEEDS:-20000} batch=2000 run=(timeout 3600 cargo test --no-fail-fast --workspace --profile quick)
+    # A seed of these takes tens or hundreds of milliseconds, so they get fewer.
+    local slow=(runs::acknowledged:: runs::forwarding::) slowest=(cluster::)
+    step "fast simulations" env SIM_SEEDS="$seeds" "${run[@]}" --test simulation --test protocols -- --include-ignored \
+        --skip=whole_server:: "${slow[@]/#/--skip=}" "${slowest[@]/#/--skip=}"
+    step "slow simulations" env SIM_SEEDS=$((seeds / 5)) "${run[@]}" --test protocols -- --include-ignored "${slow[@]}"
+    step "simulations of the cluster bus" env SIM_SEEDS=$((seeds / 20)) "${run[@]}" --test protocols -- --include-ignored "${slowest[@]}"
     # The threads of a simulated server that was killed keep their stacks, so one process would run out of memory mappings.
-    for ((first = 0; first < ${SIM_SEEDS:-20000}; first += batch)); do
+    for ((first = 0; first < seeds; first += batch)); do
         step "simulation of the whole server, from its seed $first" env SIM_SEEDS=$batch SIM_FIRST=$((SIM_FIRST + first)) \
             "${run[@]}" --test simulation whole_server:: -- --include-ignored
     done
