@@ -12,6 +12,8 @@ const RETRY: i64 = 1000;
 const REPETITION: i64 = 200;
 /// Number of random nodes of which the one with the oldest sign of life gets a PING each second.
 const SAMPLE: usize = 5;
+/// Pause between a replica's PINGs to the nodes that it hears of only by gossip, in milliseconds.
+const REFRESH: i64 = 5000;
 /// Time between two ticks, in ticks, from which on this process was not running.
 const PAUSE: i64 = 5;
 
@@ -31,7 +33,12 @@ impl Machine {
         self.tend_search();
         self.tend_definitions();
         match self.me().primary() {
-            Some(primary) => self.watch_primary(primary),
+            Some(primary) => {
+                self.watch_primary(primary);
+                if self.ticks.is_multiple_of((REFRESH / TICK) as u64) {
+                    self.ping_longest_silent();
+                }
+            }
             None if self.ticks.is_multiple_of(1000 / TICK as u64) => self.ping_random(),
             None => {}
         }
@@ -143,6 +150,19 @@ impl Machine {
         contact.asked.get_or_insert(now);
         let link = self.open_link(Peer::Node(key), &endpoint);
         self.table[key].contact.link = link;
+    }
+
+    /// Gossip alone can keep two replicas alive for each other. But it has no offsets, by which CLUSTER SLOTS lists replicas.
+    fn ping_longest_silent(&mut self) {
+        let now = self.now.steady;
+        let silent = self.table.others().filter(|(_, node)| {
+            node.contact.link.is_some()
+                && node.contact.asked.is_none()
+                && node.silence(now) > 2 * REFRESH
+        });
+        if let Some((key, _)) = silent.max_by_key(|(_, node)| node.silence(now)) {
+            self.ping(key);
+        }
     }
 
     /// Sends a PING to the one of a few random nodes whose last sign of life is the oldest.

@@ -99,6 +99,23 @@ fn a_primary_that_was_stopped_before_it_served_does_not_trust_old_messages() {
 }
 
 #[test]
+fn all_nodes_learn_the_offsets_of_all_replicas() -> Result<(), Failure> {
+    // With a short timeout, gossip is too old to take the place of PINGs.
+    const USUAL_TIMEOUT: i64 = 15_000;
+    for seed in 0..SEEDS {
+        let mix = Mix::scripted(3, 3, USUAL_TIMEOUT);
+        let mut world = World::of_mix(mix, Random::new(seed), Fault::None, None);
+        world.form_cluster()?;
+        world.run(2 * USUAL_TIMEOUT)?;
+        for server in 0..world.servers.len() {
+            let nodes = world.overview(server).nodes;
+            assert!(nodes.iter().all(|node| node.offset > 0), "seed {seed}");
+        }
+    }
+    Ok(())
+}
+
+#[test]
 fn all_nodes_learn_a_changed_address_at_once() {
     play(3, 3, |world| {
         let first = Slot::new(0).expect("the slot exists");
