@@ -10,7 +10,7 @@ use engine::id::Id;
 
 /// Digits of a [`GroupMark`].
 const MARK_DIGITS: usize = 8;
-/// Digits that a history of a Sentinel's group inherits from the one that it continues.
+/// Digits that a history inherits from the one that it continues.
 const FAMILY: Range<usize> = MARK_DIGITS..16;
 /// Digits that count the histories of a family, from a random start. The remaining ones still hold 80 random bits.
 const GENERATION: Range<usize> = 16..20;

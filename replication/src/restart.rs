@@ -235,9 +235,7 @@ impl Restart {
             (_, _, Holding::Uncounted) => return false,
             // The snapshot may be from before a failover, which keeps the offsets. Other replicas may be stale former primaries.
             (Gap::After(end), Some(it), Holding::Recent) => it.offset > end.end,
-            (Gap::After(end), Some(it), Holding::Keys | Holding::Unreported) => {
-                it.history.is_later_than(end.id) && it.offset > end.end
-            }
+            (Gap::After(end), Some(it), Holding::Keys | Holding::Unreported) => it.is_beyond(end),
             (Gap::After(_), ..) => false,
             (Gap::Everything, _, Holding::Unreported) => request.is_some_and(|it| it.offset.0 > 0),
             (Gap::Everything, _, holding) => holding != Holding::Nothing,

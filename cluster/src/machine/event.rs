@@ -56,6 +56,8 @@ pub struct Stored {
     pub is_from_log: bool,
     /// That file shows that a lack of keys is no loss.
     pub may_be_empty: bool,
+    /// The point of a replication stream up to which the files have the data, if they say so.
+    pub position: Option<replication::primary::ResyncRequest>,
 }
 
 /// Event for the state machine.

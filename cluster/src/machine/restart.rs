@@ -9,6 +9,7 @@
 
 use engine::time::SteadyMillis;
 
+use super::role::UNKNOWN_OFFSET;
 use super::{Level, Machine, Stored};
 use crate::nodes::{Node, NodeKey};
 
@@ -16,6 +17,8 @@ use crate::nodes::{Node, NodeKey};
 pub(super) const REMINDER: i64 = 1000;
 /// Time in node timeouts, and least time in milliseconds, that a primary with data waits for a replica that may never stand.
 const CANDIDATE_TIMEOUT: (i64, i64) = (4, 10_000);
+/// Time in milliseconds within which a replica that has loaded its AOF connects, and compares its position. It tries once a second.
+const CONNECTION_TIME: i64 = 2500;
 
 /// Progress of the start.
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +36,8 @@ pub(super) enum Restart {
 pub(super) struct Comparison {
     has_keys: bool,
     is_from_log: bool,
+    /// Time since which all replicas that are present have replied.
+    complete_since: Option<SteadyMillis>,
     yielding: Option<Yielding>,
 }
 
@@ -51,6 +56,7 @@ impl Machine {
             return;
         }
         self.note_own_keys(&stored.slots);
+        self.data.stored = stored.position;
         let has_keys = !stored.slots.is_empty();
         // An append-only file has every write, but no offset to compare.
         self.restart = match stored.is_from_log && (has_keys || stored.may_be_empty) {
@@ -58,6 +64,7 @@ impl Machine {
             false => Restart::Comparing(Comparison {
                 has_keys,
                 is_from_log: stored.is_from_log,
+                complete_since: None,
                 yielding: None,
             }),
         };
@@ -91,7 +98,7 @@ impl Machine {
 
     /// Compares this primary's data with that of its replicas.
     pub(super) fn step_restart(&mut self) {
-        let Restart::Comparing(comparison) = self.restart else {
+        let Restart::Comparing(mut comparison) = self.restart else {
             return;
         };
         // Members compare their data when they connect.
@@ -119,13 +126,21 @@ impl Machine {
                 Some(_) => {}
             }
         }
+        let now = self.now.steady;
+        comparison.complete_since = is_complete.then(|| comparison.complete_since.unwrap_or(now));
+        self.restart = Restart::Comparing(comparison);
+        let is_unknown = |node: &&Node| node.contact.replied_offset == Some(UNKNOWN_OFFSET);
+        let is_early = |since: SteadyMillis| now.0 - since.0 < CONNECTION_TIME;
+        let awaits_position = comparison.has_keys
+            && replicas.iter().any(is_unknown)
+            && comparison.complete_since.is_some_and(is_early);
         // Until the end of the delay nothing is served anyway, and replicas that the file lacks have time to show up.
         let is_due = !self.is_in_start_delay();
         let has_replied = |node: &&Node| node.contact.replied_offset.is_some();
         let is_unanimous = !replicas.is_empty() && replicas.iter().all(has_replied);
         if is_ahead && is_due {
             self.yield_to_replica(comparison, will_stand);
-        } else if !is_ahead && is_complete && (is_due || is_unanimous) {
+        } else if !is_ahead && is_complete && !awaits_position && (is_due || is_unanimous) {
             if !is_unanimous && !replicas.is_empty() {
                 let line = "A replica does not reply, so it may have more data than this node has loaded. This node stays the primary";
                 self.log(Level::Warning, line.to_owned());

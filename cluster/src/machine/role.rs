@@ -1,11 +1,15 @@
 //! Role of this node, and the state of its data.
 
 use engine::time::SteadyMillis;
+use replication::primary::ResyncRequest;
 
 use super::election::{Cause, Election};
 use super::{Action, Machine, Replication, Sync};
 use crate::nodes::{NodeKey, Role};
 use crate::slots::SlotSet;
+
+/// The offset that a replica reports for keys whose age it can't compare with its restarted primary's data.
+pub(super) const UNKNOWN_OFFSET: u64 = 1;
 
 /// State of this node's data.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,6 +37,11 @@ pub(super) struct Data {
     pub(super) is_group_empty: bool,
     /// The last connection to the primary has shown that it has lost data.
     pub(super) is_ahead: bool,
+    /// Position of the files that this node has loaded, until a primary sends other data.
+    pub(super) stored: Option<ResyncRequest>,
+    /// The offset of that position if it is beyond the snapshot that the primary has loaded, and otherwise 0. After a start from
+    /// an AOF, `offset` is 0 instead: a primary that has done the same counts from 0, so a stale replica would look newer.
+    pub(super) offset_beyond_primary: u64,
 }
 
 impl Data {
@@ -59,6 +68,9 @@ impl Machine {
             != Some(source)
         {
             return;
+        }
+        if sync != Sync::Waiting {
+            (data.stored, data.offset_beyond_primary) = (None, 0);
         }
         match sync {
             Sync::Waiting => {}
@@ -108,19 +120,22 @@ impl Machine {
     }
 
     /// Replication offset for other nodes. It is 0 until the first synchronisation with the current primary, so that old data
-    /// of another one wins no election. Against a restarted primary stored keys count, too, if need be with the offset 1.
+    /// of another one wins no election. Against a restarted primary stored keys count, too, if need be with [`UNKNOWN_OFFSET`].
     pub(super) fn data_offset(&self) -> u64 {
         let (data, primary) = (&self.data, self.me().primary());
         let is_compared =
             data.is_ahead || primary.is_some_and(|key| self.table[key].contact.is_starting);
         match self.me().role {
             Role::Primary => data.offset,
+            Role::Replica { .. } if is_compared && data.offset_beyond_primary > 0 => {
+                data.offset_beyond_primary
+            }
             Role::Replica { .. } if is_compared && data.is_group_empty => 0,
             Role::Replica { .. } if data.is_incomplete => (is_compared && data.has_keys).into(),
             Role::Replica { .. }
                 if is_compared && (data.has_keys || data.synced_with == primary) =>
             {
-                data.offset.max(1)
+                data.offset.max(UNKNOWN_OFFSET)
             }
             Role::Replica { .. } if data.is_synced => data.offset,
             Role::Replica { .. } => 0,
@@ -170,6 +185,7 @@ impl Machine {
         data.has_keys &= stays;
         (data.is_synced, data.goal, data.synced_with) = (false, None, None);
         (data.is_ahead, data.is_group_empty) = (false, false);
+        data.offset_beyond_primary = 0;
         self.table
             .set_role(NodeKey::ME, Role::Replica { of: Some(primary) });
         self.request_replication(primary);

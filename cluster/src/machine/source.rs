@@ -4,7 +4,11 @@
 //! - A replica copies only the node with its primary's id. Addresses are reused, ids are not.
 //! - It keeps its data, and stands for election, if that node has lost data in a restart and has accepted no write since.
 
+use replication::history::Former;
+use replication::{ReplicationId, ReplicationOffset};
+
 use super::election::{Cause, Election};
+use super::restart::Restart;
 use super::{Action, Level, Machine};
 use crate::nodes::{NodeId, NodeKey};
 use crate::slots::SlotSet;
@@ -31,6 +35,8 @@ pub struct Content {
     pub has_log: bool,
     /// It may have accepted a write since its start, or has loaded the writes of its last run from its AOF.
     pub is_written: bool,
+    /// The point at which its own history begins: the end of the snapshot that it has loaded, or its promotion.
+    pub former: Option<Former>,
 }
 
 impl Content {
@@ -41,7 +47,15 @@ impl Content {
             fields.find_map(|(found, value)| (found == name).then_some(value))
         };
         let is_zero = |name| field(name).is_none_or(|value| value == "0");
+        let former = || {
+            let next_byte: u64 = field("second_repl_offset")?.parse().ok()?;
+            Some(Former {
+                id: ReplicationId::parse(field("master_replid2")?.as_bytes())?,
+                end: ReplicationOffset(next_byte.checked_sub(1)?),
+            })
+        };
         Some(Content {
+            former: former(),
             offset: field("master_repl_offset")?.parse().ok()?,
             has_keys: info
                 .lines()
@@ -112,14 +126,23 @@ impl Machine {
 
     /// Refuses a primary that has lost data, and reports it as failed.
     fn compare_content(&mut self, primary: NodeKey, source: &Source) -> Result<(), String> {
+        if matches!(self.restart, Restart::Loading) {
+            return Err("this node has not checked its own files yet".to_owned());
+        }
         self.note_own_keys(&source.own_slots);
         self.check_group(primary)?;
         // Members compare their data by themselves, and offsets of different terms say nothing.
         let compares = !self.is_bound(NodeKey::ME) && !self.is_bound(primary);
-        let content = source.content;
+        let content = source.content.filter(|_| compares);
+        let stored_beyond = self.data.stored.filter(|stored| {
+            let unwritten = content.filter(|content| !content.is_written);
+            let former = unwritten.and_then(|content| content.former);
+            former.is_some_and(|former| stored.is_beyond(former))
+        });
+        self.data.offset_beyond_primary = stored_beyond.map_or(0, |stored| stored.offset.0);
         self.data.is_group_empty =
-            source.own_slots.is_empty() && content.is_some_and(|it| !it.has_keys);
-        if !content.is_some_and(|content| compares && self.is_ahead_of(primary, content)) {
+            source.own_slots.is_empty() && source.content.is_some_and(|it| !it.has_keys);
+        if !content.is_some_and(|content| self.is_ahead_of(primary, content)) {
             self.data.is_ahead = false;
             return Ok(());
         }
@@ -149,7 +172,13 @@ impl Machine {
     /// True if the primary has lost data. FLUSHALL raises its offset, and so is never taken for that.
     fn is_ahead_of(&self, primary: NodeKey, content: Content) -> bool {
         let data = &self.data;
-        if content.is_written || content.offset >= data.offset.max(1) || !self.holds_data(primary) {
+        if content.is_written || !self.holds_data(primary) {
+            return false;
+        }
+        if data.offset_beyond_primary > 0 && !self.settings.replica_no_failover {
+            return true;
+        }
+        if content.offset >= data.offset.max(1) {
             return false;
         }
         if !content.has_keys {
@@ -173,8 +202,18 @@ mod tests {
             has_keys: true,
             has_log: true,
             is_written: false,
+            former: None,
         };
         assert_eq!(Content::parse(info), Some(content));
+        let id = ReplicationId::from_random([7; 20]);
+        for (second, end) in [("41", Some(40)), ("-1", None), ("0", None)] {
+            let restored = format!("master_replid2:{id}\r\nsecond_repl_offset:{second}\r\n{info}");
+            let former = Content::parse(&restored).unwrap().former;
+            assert_eq!(
+                former.map(|former| (former.id, former.end.0)),
+                end.map(|end| (id, end))
+            );
+        }
         for (from, to) in [("save:0", "save:3"), ("saves:0", "saves:1")] {
             assert!(Content::parse(&info.replace(from, to)).unwrap().is_written);
         }

@@ -18,10 +18,16 @@ pub enum Source {
 }
 
 impl Source {
+    /// True for the AOF of a trusted primary.
+    pub fn is_aof_of_primary(self) -> bool {
+        matches!(self, Source::Aof(label) if label.is_primary())
+    }
+
     /// The position of the data, if it comes from an AOF that has one.
     pub fn aof_position(self) -> Option<AofPosition> {
         match self {
             Source::Aof(Label::Replica(position)) => Some(position),
+            Source::Aof(Label::Primary(position)) => position,
             Source::Aof(Label::Snapshot(end)) if end != Former::NONE => Some(AofPosition {
                 history: end.id,
                 offset: end.end,
@@ -48,7 +54,7 @@ impl Contents {
         match source {
             Source::Aof(Label::Snapshot(_)) | Source::Other => false,
             // A primary accepts a change only by becoming trusted. The label takes the place of the changes that a rewrite drops.
-            Source::Aof(label) => self.changes > 0 || label == Label::Primary,
+            Source::Aof(label) => self.changes > 0 || label.is_primary(),
         }
     }
 
@@ -117,7 +123,7 @@ mod tests {
             (EMPTIED, None, Gap::Everything),
         ] {
             assert_eq!(contents.gap(Source::Aof(Label::Unknown), None), with_aof);
-            assert_eq!(contents.gap(Source::Aof(Label::Primary), None), None);
+            assert_eq!(contents.gap(Source::Aof(Label::Primary(None)), None), None);
             assert_eq!(contents.gap(Source::Other, Some(end)), Some(without_aof));
             let adopted = Source::Aof(Label::Snapshot(end));
             assert_eq!(contents.gap(adopted, None), Some(without_aof));

@@ -3,9 +3,10 @@
 //! Labels are annotations, which other servers skip. The last one counts:
 //!
 //! ```text
-//!   #DATA:primary              a primary that had lost nothing has kept the file
-//!   #DATA:4711@<id>            a replica has kept it, and had applied the history <id> up to 4711
-//!   #DATA:4711                 the same, in the history of the label before
+//!   #DATA:4711@<id>            a replica has kept the file, and had applied the history <id> up to 4711
+//!   #DATA:primary:4711@<id>    a primary that had lost nothing has kept it, and had written that far
+//!   #DATA:primary              the same without a position, from an earlier build
+//!   #DATA:4711                 as the label before, with this offset
 //!   #DATA:snapshot:4711@<id>   it has only a snapshot that ends there, which may be older than the data of the replicas
 //!   #DATA:-                    nothing is known
 //! ```
@@ -21,11 +22,12 @@ use crate::{ReplicationId, ReplicationOffset};
 
 const PREFIX: &str = "#DATA:";
 const CAPABILITY: &str = "aof-position:";
+const PRIMARY: &str = "primary";
 const SNAPSHOT: &str = "snapshot:";
 /// The commands by which a server records expiries and evictions, even while it serves no client.
 const EXPIRY_COMMANDS: [&[u8]; 6] = [b"SELECT", b"MULTI", b"EXEC", b"DEL", b"UNLINK", b"HDEL"];
 
-/// The point of its primary's stream at which a replica last wrote to its AOF.
+/// The point of the replication stream at which a server last wrote to its AOF.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AofPosition {
     /// History of the stream.
@@ -74,7 +76,7 @@ pub enum Label {
     #[default]
     Unknown,
     /// The data of a trusted primary, even if it has no keys.
-    Primary,
+    Primary(Option<AofPosition>),
     /// The data of a replica.
     Replica(AofPosition),
     /// The data of a snapshot with this end. The next start has to compare it with the replicas, like the snapshot itself.
@@ -87,13 +89,22 @@ impl Label {
         match (former, self) {
             _ if self == former => String::new(),
             (_, Label::Unknown) => format!("{PREFIX}-\r\n"),
-            (_, Label::Primary) => format!("{PREFIX}primary\r\n"),
             (_, Label::Snapshot(Former { id, end })) => format!("{PREFIX}{SNAPSHOT}{end}@{id}\r\n"),
-            (Label::Replica(old), Label::Replica(new)) if old.history == new.history => {
+            (Label::Replica(old), Label::Replica(new))
+            | (Label::Primary(Some(old)), Label::Primary(Some(new)))
+                if old.history == new.history =>
+            {
                 format!("{PREFIX}{}\r\n", new.offset)
             }
+            (_, Label::Primary(None)) => format!("{PREFIX}{PRIMARY}\r\n"),
+            (_, Label::Primary(Some(position))) => format!("{PREFIX}{PRIMARY}:{position}\r\n"),
             (_, Label::Replica(position)) => format!("{PREFIX}{position}\r\n"),
         }
+    }
+
+    /// True for the data of a trusted primary.
+    pub fn is_primary(self) -> bool {
+        matches!(self, Label::Primary(_))
     }
 
     /// Reads the name of a command. Other servers append writes without ending the label of a snapshot, and so does the journal.
@@ -117,14 +128,16 @@ impl Label {
             });
             return;
         }
-        *self = match (*self, text.parse::<u64>()) {
-            _ if text == "primary" => Label::Primary,
-            (Label::Replica(former), Ok(offset)) => Label::Replica(AofPosition {
-                offset: ReplicationOffset(offset),
-                ..former
-            }),
-            _ => AofPosition::parse(text).map_or(Label::Unknown, Label::Replica),
-        };
+        match (&mut *self, text.parse::<u64>(), text.split_once(':')) {
+            (Label::Replica(position) | Label::Primary(Some(position)), Ok(offset), _) => {
+                position.offset = ReplicationOffset(offset);
+            }
+            (_, _, Some((PRIMARY, position))) => {
+                *self = Label::Primary(AofPosition::parse(position))
+            }
+            _ if text == PRIMARY => *self = Label::Primary(None),
+            _ => *self = AofPosition::parse(text).map_or(Label::Unknown, Label::Replica),
+        }
     }
 }
 
@@ -132,18 +145,29 @@ impl Label {
 mod tests {
     use super::*;
 
-    fn replica(history: u8, offset: u64) -> Label {
-        Label::Replica(AofPosition {
+    fn position(history: u8, offset: u64) -> AofPosition {
+        AofPosition {
             history: ReplicationId::from_random([history; 20]),
             offset: ReplicationOffset(offset),
-        })
+        }
+    }
+
+    fn replica(history: u8, offset: u64) -> Label {
+        Label::Replica(position(history, offset))
+    }
+
+    fn primary(history: u8, offset: u64) -> Label {
+        Label::Primary(Some(position(history, offset)))
     }
 
     #[test]
     fn each_label_is_read_back_after_each_other() {
         let labels = [
             Label::Unknown,
-            Label::Primary,
+            Label::Primary(None),
+            primary(1, 5),
+            primary(1, 9),
+            primary(2, 9),
             replica(1, 5),
             replica(1, 9),
             replica(2, 9),
@@ -169,7 +193,7 @@ mod tests {
         for (mut label, command, expected) in [
             (snapshot, b"DEL", snapshot),
             (snapshot, b"SET", Label::Unknown),
-            (Label::Primary, b"SET", Label::Primary),
+            (primary(1, 5), b"SET", primary(1, 5)),
             (replica(1, 5), b"SET", replica(1, 5)),
         ] {
             label.pass(command);

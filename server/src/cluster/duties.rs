@@ -117,13 +117,16 @@ impl CoreCluster {
 
 fn report_stored(context: &mut CoreContext, is_from_log: bool) {
     count_data(context, move |core, contents| {
-        let may_be_empty = contents.may_be_empty(core.context.process.replication.guard.source());
+        let replication = &core.context.process.replication;
+        let may_be_empty = contents.may_be_empty(replication.guard.source());
+        let position = replication.stored_position();
         find_used_slots(&mut core.context, move |core, slots| {
             super::definitions::report(core);
             let stored = Box::new(Stored {
                 slots,
                 is_from_log,
                 may_be_empty,
+                position,
             });
             node(&mut core.cluster).end_duty(&mut core.context, Some(ToBus::Loaded(stored)));
         });

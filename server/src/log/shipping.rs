@@ -12,6 +12,7 @@ use crate::core::context::CoreContext;
 use crate::core::mail::{Answer, Mail, Request};
 use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::record_fed;
+use crate::replication::restart::labels::label_after;
 use config::topic::append_only::AppendFsync;
 use engine::command::error::CommandError;
 use engine::effect::readers::Reader;
@@ -286,7 +287,8 @@ pub(crate) fn merge_log(core: &mut ServerCore) {
         let context = &mut core.context;
         let excerpt = core.replication.feed_log(context, &batch);
         let note = core.replication.note_after(context, &core.log, &batch);
-        let label = core.replication.label_after(context, &batch);
+        let label = label_after(core, &batch);
+        let context = &mut core.context;
         record_fed(context, batch.below);
         if context
             .process

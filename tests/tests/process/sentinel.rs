@@ -507,6 +507,28 @@ fn a_snapshot_stays_outdated_after_a_shutdown_with_save_points() {
 
 #[test]
 #[ignore = "starts processes"]
+fn the_aof_of_a_former_primary_outdates_the_older_snapshot_of_its_successor() {
+    let mut pair = Pair::with_options("former-aof", Watcher::Darter, &["--appendonly", "yes"], &[]);
+    until("a snapshot is saved", || say(&pair.replica, "SAVE").is_ok());
+    let mut client = connect(pair.primary.address());
+    assert!(ask(&mut client, "SET b 2").is_ok());
+    assert_eq!(ask(&mut client, "WAIT 1 0"), Reply::Integer(1));
+    assert_eq!(ask(&mut client, "WAITAOF 1 0 0").to_string(), "[1, 0]");
+    pair.primary.kill();
+    pair.until_replica_takes_over();
+    pair.replica.kill();
+    pair.replica.restart();
+    pair.primary.restart();
+    for server in [&pair.replica, &pair.primary] {
+        until("the server has the later write", || {
+            let reply = connect(server.address()).ask("GET b");
+            reply.is_ok_and(|reply| reply.number() == Some(2))
+        });
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn a_replica_with_an_older_aof_copies_a_snapshot() {
     let mut pair = pair_with_aof_on_replica("older-aof");
     let _ = connect(pair.replica.address()).ask("SHUTDOWN");

@@ -5,7 +5,6 @@ use super::{Report, Text};
 use engine::time::SteadyMillis;
 use replication::primary::Replica;
 use replication::replica::LinkState;
-use replication::restart::{Label, Source};
 use replication::{Primary, ReplicationId, ReplicationOffset, members};
 use storage::replication::replica::following::Report as Following;
 
@@ -62,7 +61,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         .gauge("redis_second_repl_offset");
     backlog(report, &primary, text);
     // Replicas of a cluster would otherwise take a lack of keys for a loss.
-    if source == Source::Aof(Label::Primary) {
+    if source.is_aof_of_primary() {
         text.switch("master_loaded_own_aof", true);
     }
     if let Some(group) = state.guard.group() {
@@ -76,7 +75,9 @@ pub(super) fn write(report: &Report, text: &mut Text) {
             .following
             .report()
             .is_some_and(|link| !link.is_unrelated);
-        if let Some(position) = source.aof_position().filter(|_| is_related) {
+        // The position of a former primary counts writes that the group has discarded.
+        let is_comparable = is_related && !source.is_aof_of_primary();
+        if let Some(position) = source.aof_position().filter(|_| is_comparable) {
             text.line("slave_aof_position", position.to_string());
         }
     }

@@ -2,13 +2,12 @@
 //!
 //! | Server | Gets a label |
 //! |---|---|
-//! | a replica in a Sentinel's group | with its writes, at a partial resync, and at a rewrite, which also follows each full sync |
-//! | a trusted primary in such a group or in a cluster | at its promotion, and at a rewrite |
+//! | a replica in a Sentinel's group or in a cluster | with its writes, at a partial resync, and at a rewrite, which also follows each full sync |
+//! | a trusted primary there | with its writes, at its promotion, and at a rewrite |
 //! | a primary with an outdated snapshot | when it learns that, and at a rewrite. The label ends when it serves |
 
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::replication::core_state::CoreReplication;
 use crate::replication::members::held::waits_for_replicas;
 use crate::replication::replica::link::Followed;
 use persistence::log::Batch;
@@ -16,28 +15,28 @@ use replication::restart::{AofPosition, Label, Standing};
 use storage::aof::orders::Order;
 use storage::replication::guard::Stage;
 
-impl CoreReplication {
-    /// The label that belongs after a batch of the log.
-    #[inline]
-    pub(crate) fn label_after(&self, context: &CoreContext, batch: &Batch) -> Option<Label> {
-        let followed = self.followed.as_deref().filter(|_| batch.units > 0)?;
-        replica_label(context, followed)
-    }
+/// The label that belongs after a batch of the log.
+#[inline]
+pub(crate) fn label_after(core: &ServerCore, batch: &Batch) -> Option<Label> {
+    (batch.units > 0).then(|| current_label(core))?
 }
 
 /// Labels the AOF after the cut of a rewrite.
 pub(crate) fn label_rewrite(core: &ServerCore) {
+    write_label(&core.context, current_label(core));
+    let state = core.context.process.replication.guard.lock();
+    label_if_outdated(&core.context, &state.stage);
+}
+
+fn current_label(core: &ServerCore) -> Option<Label> {
     if let Some(followed) = core.replication.followed.as_deref() {
-        label_as_replica(&core.context, followed);
-    } else if core
-        .cluster
-        .as_ref()
-        .is_none_or(|cluster| cluster.view.may_be_copied)
-    {
-        label_as_primary(&core.context);
-        let state = core.context.process.replication.guard.lock();
-        label_if_outdated(&core.context, &state.stage);
+        return replica_label(&core.context, followed);
     }
+    let cluster = core.cluster.as_ref();
+    if cluster.is_some_and(|cluster| !cluster.view.may_be_copied) {
+        return None;
+    }
+    primary_label(&core.context)
 }
 
 /// Adapts the label to a new standing. The caller holds the lock of `stage`, so that labels keep the order of the changes.
@@ -55,53 +54,54 @@ fn label_if_outdated(context: &CoreContext, stage: &Stage) {
         && !context.process.replication.following.is_replica()
         && takes_labels(context)
     {
-        let append_only = &context.process.storage.append_only;
-        append_only.order(Order::Label(Label::Snapshot(end)));
+        write_label(context, Some(Label::Snapshot(end)));
     }
 }
 
 /// Labels the AOF as that of a primary, unless this server may have lost the data of its Sentinels' group.
 pub(in crate::replication) fn label_as_primary(context: &CoreContext) {
-    let replication = &context.process.replication;
-    let is_guarded = replication.guard.group().is_some() || context.process.cluster.is_some();
-    let is_trusted =
-        replication.guard.standing() == Standing::Trusted && !replication.following.is_replica();
-    if is_guarded && is_trusted && takes_labels(context) {
-        context
-            .process
-            .storage
-            .append_only
-            .order(Order::Label(Label::Primary));
-    }
+    write_label(context, primary_label(context));
 }
 
 /// Labels the AOF with the position of this replica, if that is known.
 pub(in crate::replication) fn label_as_replica(context: &CoreContext, followed: &Followed) {
-    if let Some(label) = replica_label(context, followed) {
-        context
-            .process
-            .storage
-            .append_only
-            .order(Order::Label(label));
+    write_label(context, replica_label(context, followed));
+}
+
+fn write_label(context: &CoreContext, label: Option<Label>) {
+    if let Some(label) = label {
+        let append_only = &context.process.storage.append_only;
+        append_only.order(Order::Label(label));
     }
 }
 
-fn replica_label(context: &CoreContext, followed: &Followed) -> Option<Label> {
+fn primary_label(context: &CoreContext) -> Option<Label> {
     let replication = &context.process.replication;
+    let is_trusted = takes_labels(context)
+        && replication.guard.standing() == Standing::Trusted
+        && !replication.following.is_replica();
+    is_trusted.then(|| Label::Primary(Some(position(context, 0))))
+}
+
+fn replica_label(context: &CoreContext, followed: &Followed) -> Option<Label> {
     // Without a database to continue in, the data belongs to no known history.
     let (submitted, Some(_)) = followed.progress() else {
         return None;
     };
-    if replication.guard.group().is_none() || !takes_labels(context) {
-        return None;
-    }
-    let history = replication.history();
-    Some(Label::Replica(AofPosition {
+    takes_labels(context).then(|| Label::Replica(position(context, submitted)))
+}
+
+/// `submitted` is the number of bytes that a replica has applied beyond the offset of its history.
+fn position(context: &CoreContext, submitted: usize) -> AofPosition {
+    let history = context.process.replication.history();
+    AofPosition {
         history: history.id(),
         offset: history.offset() + submitted,
-    }))
+    }
 }
 
 fn takes_labels(context: &CoreContext) -> bool {
-    !waits_for_replicas(context) && context.process.storage.append_only.has_file()
+    let process = &context.process;
+    let is_guarded = process.replication.guard.group().is_some() || process.cluster.is_some();
+    is_guarded && !waits_for_replicas(context) && process.storage.append_only.has_file()
 }

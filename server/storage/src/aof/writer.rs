@@ -431,11 +431,9 @@ impl Writer {
     /// Forgets the label of a file that gets no more writes. A replica's position stays true of that file, but a primary that
     /// trusted an empty file after a restart would overwrite the later keys on its replicas.
     fn end_label(&mut self) {
-        if std::mem::take(&mut self.label) == Label::Primary
-            && self.is_open
-            && self.repair.is_none()
-        {
-            let line = Label::Unknown.line_after(Label::Primary);
+        let label = std::mem::take(&mut self.label);
+        if label.is_primary() && self.is_open && self.repair.is_none() {
+            let line = Label::Unknown.line_after(label);
             if let Err(error) = self.appender.append(line.as_bytes()) {
                 tracing::warn!(file = %self.file(), "Can't record in the AOF that it is turned off: {error}");
             }

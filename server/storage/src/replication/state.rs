@@ -13,6 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use peers::named_primary::{Inquiry, Sentinels};
 use replication::members::MemberId;
 use replication::position::Position;
+use replication::primary::ResyncRequest;
 use replication::{Failover, History, Primary, ReplicationId};
 use runtime::threads::Threads;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -125,12 +126,7 @@ impl ReplicationState {
     /// Returns a new replication ID for a history that continues the present one. The caller must not hold that one's lock.
     pub fn next_id(&self) -> ReplicationId {
         let parent = self.history().id();
-        self.id_after(parent)
-    }
-
-    fn id_after(&self, parent: ReplicationId) -> ReplicationId {
-        let id = self.new_id();
-        self.guard.mark().map_or(id, |_| id.after(parent))
+        self.new_id().after(parent)
     }
 
     /// Makes this server one of the group that `inquiry` is about. Must be called before the cores start.
@@ -151,7 +147,7 @@ impl ReplicationState {
     /// `position`.
     pub fn restore_history(&self, position: Position, limit: u64, now: SteadyMillis) {
         let mut primary = self.primary();
-        let id = self.id_after(position.id);
+        let id = self.new_id().after(position.id);
         self.history().begin_anew(id);
         self.history().restore(position.id, position.offset);
         primary.open_backlog(position.offset, limit);
@@ -163,9 +159,23 @@ impl ReplicationState {
     /// partial resync from there, as keys may have expired since.
     pub(crate) fn descend_from(&self, snapshot_end: replication::history::Former) {
         if snapshot_end.id != ReplicationId::NONE {
-            let id = self.id_after(snapshot_end.id);
+            let id = self.new_id().after(snapshot_end.id);
             self.history().replace(id, snapshot_end.end);
         }
+    }
+
+    /// The position of the files that the start has loaded. Only valid before a replica has connected to its primary.
+    pub fn stored_position(&self) -> Option<ResyncRequest> {
+        let of_snapshot = || {
+            let is_replica = self.following.is_replica();
+            let history = self.history();
+            is_replica.then(|| ResyncRequest {
+                history: history.id(),
+                offset: history.offset(),
+            })
+        };
+        let of_aof = self.guard.source().aof_position();
+        of_aof.map(ResyncRequest::from).or_else(of_snapshot)
     }
 
     /// Continues the history of the data that a replica has loaded at its start.

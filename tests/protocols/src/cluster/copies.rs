@@ -85,6 +85,7 @@ impl World {
             has_keys: !other.data.is_empty(),
             has_log: false,
             is_written: other.is_written,
+            former: None,
         };
         let source = Source {
             attempt: 0,

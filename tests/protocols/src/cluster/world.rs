@@ -301,7 +301,7 @@ impl World {
         let mut stored = Stored {
             slots: it.data.slots(),
             is_from_log: self.fault.trusts_stored(),
-            may_be_empty: false,
+            ..Stored::default()
         };
         if self.fault.trusts_stored() && it.role == Role::Primary {
             stored.slots = SlotSet::all();
