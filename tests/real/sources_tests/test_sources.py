@@ -97,13 +97,26 @@ class Harm(ImportTest):
         source.ask("ACL", "SETUSER", "default", "-eval_ro")
         self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
 
-    def test_a_large_lua_heap_is_not_collected_for_each_piece(self) -> None:
-        source = self.nearly_full_cache("for i = 1, 60 do redis.call('RPUSH', 'large', long) end")
+    def with_large_lua_heap(self, creation: str) -> Node:
+        source = self.nearly_full_cache(creation)
         source.ask("CONFIG", "SET", "maxmemory", 0)
         source.ask("SCRIPT", "LOAD", f"return '{'s' * 3_000_000}'")
+        source.ask("EVAL", "collectgarbage()", 0)
         source.ask("CONFIG", "SET", "maxmemory", figure(source, "used_memory") + 1_500_000)
+        return source
+
+    def test_a_large_lua_heap_is_collected_in_steps(self) -> None:
+        source = self.with_large_lua_heap("for i = 1, 60 do redis.call('RPUSH', 'large', i .. long) end")
+        source.ask("CONFIG", "SET", "slowlog-log-slower-than", 0, "slowlog-max-len", 1000)
+        source.ask("CONFIG", "SET", "maxmemory", figure(source, "used_memory") + 2_000_000)
         self.assert_tool(0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
-        self.assertRegex(source.fields("INFO", "commandstats")["cmdstat_eval_ro"], "^calls=[12],")
+        self.assertEqual(figure(source, "evicted_keys"), 0)
+        self.assertIn("collectgarbage('step'", str(source.ask("SLOWLOG", "GET", 1000)))
+
+    def test_a_huge_element_is_not_read_beside_a_large_lua_heap(self) -> None:
+        source = self.with_large_lua_heap("for i = 1, 600 do redis.call('RPUSH', 'large', i == 300 and string.rep(long, 60) or i) end")
+        text = self.assert_harmless(source, 3, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+        self.assertIn('maxmemory: 1 key, "large"', text)
 
     def test_pending_entries_are_not_taken_for_a_large_element(self) -> None:
         source = self.nearly_full_cache(

@@ -1,7 +1,7 @@
--- Runs the command in ARGV. Returns the bytes of all strings in its reply, and the bytes of the longest string.
+-- Runs the command in ARGV after the first argument, which is the size of the largest reply that the server has room for.
+-- Returns the bytes of all strings in the reply, the bytes of the longest string, and the bytes of garbage that it leaves.
 
--- With more KiB than this in Lua, the collection below would hold up the server's clients: it takes about 2 ms for each MiB.
-if collectgarbage('count') > 2048 then return false end
+local before = collectgarbage('count')
 local total, longest = 0, 0
 local function add(reply)
   if type(reply) == 'string' then
@@ -11,7 +11,12 @@ local function add(reply)
     for _, part in ipairs(reply) do add(part) end
   end
 end
-add(redis.call(unpack(ARGV)))
--- Redis 8 counts Lua's garbage against maxmemory.
-collectgarbage()
-return {total, longest}
+add(redis.call(unpack(ARGV, 2)))
+local garbage = math.max((collectgarbage('count') - before) * 1024, total)
+-- Redis 8 counts Lua's garbage against maxmemory. A collection takes about 2 ms for each MiB in Lua, and holds up the server's
+-- clients. So beyond 2 MiB it is left to the caller, who does it in steps, unless the garbage exceeds the room.
+if before <= 2048 or total > tonumber(ARGV[1]) then
+  collectgarbage()
+  garbage = 0
+end
+return {total, longest, garbage}

@@ -103,6 +103,8 @@ struct Node {
     db: u32,
     output: Vec<u8>,
     output_commands: usize,
+    /// Bytes that the tool's scripts have left in Lua since their last collection.
+    lua_garbage: u64,
 }
 
 struct Awaited {
@@ -174,6 +176,7 @@ impl Side {
                 db: 0,
                 output: Vec::new(),
                 output_commands: 0,
+                lua_garbage: 0,
             })
         });
         Ok(Side {
@@ -284,6 +287,12 @@ impl Side {
     /// [`Throttle::max_reply_bytes`] of the key's server.
     pub(crate) fn max_reply_bytes(&self, key: &Key) -> u64 {
         self.throttle.max_reply_bytes(self.owner(key))
+    }
+
+    /// Bytes that the tool's scripts have left in Lua on the key's server.
+    pub(super) fn lua_garbage(&mut self, key: &Key) -> &mut u64 {
+        let node = self.owner(key);
+        &mut self.nodes[node].lua_garbage
     }
 
     /// Number of times that one of its connections was replaced.
