@@ -7,6 +7,7 @@ use super::{owner, transaction};
 use crate::cluster::core_state::tell_bus;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::scripting::declared::mentions;
 use crate::sessions::Hold;
 use crate::sessions::gates::{Candidate, Stop};
 use bus::exchange::{Asker, ToBus};
@@ -14,10 +15,9 @@ use cluster::forwarding::{Event, Goal, Node};
 use cluster::machine::{Facts, Order};
 use cluster::routing::Kind;
 use engine::command::args::Args;
-use engine::command::head::{Known, ScriptBy};
+use engine::command::head::Known;
 use engine::command::listing::is_script;
-use engine::command::table::{CommandId, table};
-use lua::Sha;
+use engine::command::table::CommandId;
 
 /// Holds a command whose messages could overtake earlier ones of its client.
 pub(super) fn keep_order(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
@@ -56,23 +56,8 @@ fn may_publish(core: &ServerCore, command: CommandId, args: &Args<'_>) -> bool {
     if !is_script(command) {
         return Kind::of(command) == Kind::Publish;
     }
-    let is_name = |word: &[u8]| word.eq_ignore_ascii_case(NAME);
-    let has_name = |text: &[u8]| text.windows(NAME.len()).any(is_name);
-    let cache = &core.context.process.scripting.cache;
-    args.iter().any(is_name)
-        || match table().row(command).script_by() {
-            Some(ScriptBy::Text) => has_name(args.at(1)),
-            Some(ScriptBy::Digest) => Sha::parse(args.at(1))
-                .and_then(|sha| cache.get(sha))
-                .is_none_or(|script| has_name(&script.text)),
-            _ => core
-                .context
-                .process
-                .scripting
-                .libraries
-                .find(args.at(1))
-                .is_none_or(|(library, _)| has_name(&library.source)),
-        }
+    args.iter().any(|word| word.eq_ignore_ascii_case(NAME))
+        || mentions(&core.context, command, args, &[NAME]).unwrap_or(true)
 }
 
 /// Lets the bus thread answer FORWARD RECEIPT.

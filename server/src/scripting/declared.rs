@@ -1,4 +1,4 @@
-//! Flags that a command's script or function declares, read before it runs.
+//! The flags that a command's script or function declares, and the words in its text, read before it runs.
 
 use super::SharedScripting;
 use crate::core::context::CoreContext;
@@ -27,7 +27,9 @@ pub fn declared(context: &CoreContext, command: CommandId, args: &Args<'_>) -> O
     let SharedScripting {
         cache, libraries, ..
     } = &context.process.scripting;
-    let Declarations { scripts, functions } = &mut *context.declarations.borrow_mut();
+    let Declarations {
+        scripts, functions, ..
+    } = &mut *context.declarations.borrow_mut();
     if names_function(command) {
         functions.get(libraries.generation(), named, || {
             Some(libraries.find(named)?.1.flags)
@@ -41,37 +43,82 @@ pub fn declared(context: &CoreContext, command: CommandId, args: &Args<'_>) -> O
     }
 }
 
-/// The flags that one core has looked up. Gates ask for them with each call, and all cores share the locks of the cache and of
+/// True if the command's script, or the library of its function, contains one of the words in any case. None if it does not exist.
+pub(crate) fn mentions(
+    context: &CoreContext,
+    command: CommandId,
+    args: &Args<'_>,
+    words: &[&[u8]],
+) -> Option<bool> {
+    let has_word = |text: &[u8]| {
+        words.iter().any(|word| {
+            let mut parts = text.windows(word.len());
+            parts.any(|part| part.eq_ignore_ascii_case(word))
+        })
+    };
+    let named = args.get(1)?;
+    let scripting = &context.process.scripting;
+    Some(match table().row(command).script_by()? {
+        ScriptBy::Text => has_word(named),
+        ScriptBy::Digest => has_word(&scripting.cache.get(Sha::parse(named)?)?.text),
+        ScriptBy::Function => has_word(&scripting.libraries.find(named)?.0.source),
+    })
+}
+
+/// True if the command is a script or function that names RENAME, RENAMENX or MOVE.
+pub(crate) fn may_move_values(context: &CoreContext, command: CommandId, args: &Args<'_>) -> bool {
+    let search = || mentions(context, command, args, &[b"rename", b"'move'", b"\"move\""]);
+    let scripting = &context.process.scripting;
+    let known = &mut *context.declarations.borrow_mut();
+    let found = match (table().row(command).script_by(), args.get(1)) {
+        (Some(ScriptBy::Digest), Some(digest)) => {
+            known
+                .moving_scripts
+                .get(scripting.cache.generation(), digest, search)
+        }
+        (Some(ScriptBy::Function), Some(name)) => {
+            known
+                .moving_functions
+                .get(scripting.libraries.generation(), name, search)
+        }
+        _ => search(),
+    };
+    found.unwrap_or(false)
+}
+
+/// The properties that one core has looked up. Gates ask for them with each call, and all cores share the locks of the cache and of
 /// the libraries.
 #[derive(Default)]
 pub(crate) struct Declarations {
-    scripts: Known,
-    functions: Known,
+    scripts: Known<ScriptFlags>,
+    functions: Known<ScriptFlags>,
+    moving_scripts: Known<bool>,
+    moving_functions: Known<bool>,
 }
 
-/// Flags by name. Nothing is replaced or removed within a generation, but scripts are added, so an absence is not kept.
+/// A property by name. Nothing is replaced or removed within a generation, but scripts are added, so an absence is not kept.
 #[derive(Default)]
-struct Known {
+struct Known<T> {
     generation: u64,
-    flags: HashMap<Box<[u8]>, ScriptFlags, foldhash::fast::RandomState>,
+    by_name: HashMap<Box<[u8]>, T, foldhash::fast::RandomState>,
 }
 
-impl Known {
+impl<T: Copy> Known<T> {
     fn get(
         &mut self,
         generation: u64,
         name: &[u8],
-        look_up: impl FnOnce() -> Option<ScriptFlags>,
-    ) -> Option<ScriptFlags> {
+        look_up: impl FnOnce() -> Option<T>,
+    ) -> Option<T> {
         if std::mem::replace(&mut self.generation, generation) != generation
-            || self.flags.len() > MOST_KNOWN
+            || self.by_name.len() > MOST_KNOWN
         {
-            self.flags.clear();
+            self.by_name.clear();
         }
-        self.flags.get(name).copied().or_else(|| {
-            let flags = look_up()?;
-            self.flags.insert(name.into(), flags);
-            Some(flags)
+        self.by_name.get(name).copied().or_else(|| {
+            let property = look_up()?;
+            self.by_name.insert(name.into(), property);
+            Some(property)
         })
     }
 }

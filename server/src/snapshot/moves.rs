@@ -1,15 +1,18 @@
 //! RENAME and MOVE of a large value that the running snapshot has yet to save. Their client is held until it is saved.
 //!
 //! The shard would let such a command wait, too, but at its place in the order. A later request for the whole shard, such as
-//! DBSIZE, would queue behind it, and all other commands behind that one.
+//! DBSIZE, would queue behind it, and all other commands behind that one. A script can't wait at all, and would save the value at
+//! once. So a script that names such a command is held for all its declared keys.
 
 use super::core_state::CoreSnapshots;
 use crate::core::context::CoreContext;
+use crate::scripting::declared::may_move_values;
 use crate::sessions::database_number::database_number;
 use crate::sessions::gates::{Candidate, Stop};
 use crate::sessions::{Connection, Hold};
 use engine::command::flags::Acl;
 use engine::command::id::Known;
+use engine::command::keys::KeySpec;
 use engine::command::spec::Command;
 use engine::command::table::table;
 use engine::command::value_use::takes_elsewhere;
@@ -102,7 +105,8 @@ impl CoreSnapshots {
 /// False if a command needs no [`check`]. This is no gate, as that would slow all commands down during a snapshot.
 #[inline(always)]
 pub(crate) fn needs_check(context: &CoreContext, connection: &Connection, row: &Command) -> bool {
-    row.acl.intersects(Acl::KEYSPACE.union(Acl::TRANSACTION))
+    row.acl
+        .intersects(Acl::KEYSPACE.union(Acl::TRANSACTION).union(Acl::SCRIPTING))
         && (connection.input.has_awaited_snapshot || context.process.storage.saves.is_running())
 }
 
@@ -134,7 +138,7 @@ pub(crate) fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     Err(Stop::Hold(Hold::Snapshot))
 }
 
-/// The keys whose values a command or transaction may move.
+/// The keys whose values a command, script or transaction may move.
 fn moved_keys(candidate: &Candidate<'_>) -> Vec<MovedKey> {
     let databases = candidate.core.context.engine.shard_ref().limits.databases;
     let mut selected = candidate.connection.db;
@@ -145,7 +149,9 @@ fn moved_keys(candidate: &Candidate<'_>) -> Vec<MovedKey> {
         let row = table().row(command);
         let number_at = |at: usize| database_number(args.at(at), databases);
         let original = |db: DbIndex| swapped.get(&db.0).copied().unwrap_or(db);
-        for spec in row.keys.iter().filter(|spec| takes_elsewhere(row, spec)) {
+        let is_moving_script = may_move_values(&candidate.core.context, command, args);
+        let is_moved = |spec: &&KeySpec| is_moving_script || takes_elsewhere(row, spec);
+        for spec in row.keys.iter().filter(is_moved) {
             spec.each(args, &mut |at| {
                 keys.push(MovedKey {
                     db: original(selected),

@@ -466,7 +466,15 @@ fn a_compressed_snapshot_becomes_a_plain_base() {
 #[ignore = "starts processes"]
 fn a_move_that_waits_for_a_snapshot_stops_no_other_client() {
     let members = Vec::from_iter((0..10_000).map(|number| format!("m{number}"))).join(" ");
-    let moves: [&[&str]; 5] = [
+    const RENAMING: &str = "redis.call('RENAME',KEYS[1],KEYS[2])";
+    const LIBRARY: &str = "#!lua name=moves\n\
+        redis.register_function('shift', function(keys) redis.call('move', keys[1], 3) end)";
+    let by_text = format!("EVAL {RENAMING} 2 a c");
+    let moves: [&[&str]; 9] = [
+        &[&by_text],
+        &["EVALSHA b288cc29840b5a7d9f82b89ad1fc007cb865dba6 2 a c"],
+        &["FCALL shift 1 a"],
+        &["MULTI", &by_text, "EXEC"],
         &["RENAME a c"],
         &["MOVE a 1"],
         &["MULTI", "RENAME a c", "RENAME b d", "EXEC"],
@@ -477,6 +485,11 @@ fn a_move_that_waits_for_a_snapshot_stops_no_other_client() {
         let server = Server::with_options(shards, &["--enable-debug-command", "yes"]);
         let [mut mover, mut other] =
             [(); 2].map(|()| darter_tests::real::crowd::connect(server.address()));
+        let loaded = other.queue_words(&["FUNCTION", "LOAD", LIBRARY]).flush();
+        assert_eq!(
+            loaded.expect("the server answers")[0].to_string(),
+            "\"moves\""
+        );
         for commands in moves {
             for key in ["a", "b"] {
                 ask(&mut other, &format!("SADD {key} {members}"));
