@@ -25,7 +25,8 @@ const REDIS_7_2: Witness = "waitaof";
 const REDIS_8_2: Witness = "xdelex";
 const REDIS_8_4: Witness = "delex";
 const REDIS_8_6: Witness = "xcfgset";
-const REDIS_8_8: Witness = "xnack";
+/// Redis 8.8 and later.
+pub const REDIS_8_8: Witness = "xnack";
 const VALKEY_9: Witness = "delifeq";
 const REDIS_JSON: Witness = "json.numpowby";
 /// valkey-bloom lacks it, and hashes items differently.

@@ -81,6 +81,8 @@ pub struct Introduction {
     pub content: Content,
     /// Kind of server.
     pub product: Product,
+    /// True for Redis 8.0 and later (`capa rdb-channel-repl`). Redis reports no version.
+    pub is_redis_8: bool,
     /// Form of the listpacks that it reads.
     pub backlens: Backlens,
     /// True if it used SYNC: it gets neither ID nor offset, and sends no acknowledgements.

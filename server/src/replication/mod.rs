@@ -37,7 +37,13 @@ pub(crate) const MODULE: Module = Module {
         }
     },
     has_work: |core| core.replication.has_full_replica,
-    deadline: |core| core.replication.noting.deadline(),
+    deadline: |core| {
+        let noting = core.replication.noting.deadline();
+        noting
+            .into_iter()
+            .chain(core.replication.probes.deadline())
+            .min()
+    },
     client_closed: |core, client| core.replication.replica_gone(&mut core.context, client),
     ..Module::IDLE
 };

@@ -5,9 +5,10 @@ import os
 import random
 import re
 import shutil
+import socket
 import time
 
-from cluster_nodes import DARTER, Node
+from cluster_nodes import DARTER, Node, until
 from common import LATE, REDIS8, VALKEY, NewerTest, add_boundary_elements, data, run
 from resp_link import Link, ReplyError
 
@@ -97,12 +98,21 @@ class Chains(NewerTest):
         self.assertEqual(run(redis, "REPLICAOF NO ONE; XADD x IDMP p 1 * a b")[1], first)
 
     def test_elements_of_all_encodings_pass_full_syncs(self) -> None:
-        for program, version in ((REDIS8, "14"), (VALKEY, "10")):
+        unasked = ["--repl-check-commands", "no", "--rdb-version", "14"]
+        for program, options in ((REDIS8, []), (REDIS8, ["--repl-diskless-sync", "no"]), (REDIS8, unasked), (VALKEY, [])):
             primary = self.cluster.server(program)
             add_boundary_elements(self.connect(primary))
             limits = [word for kind in ("hash", "set", "zset") for word in (f"--{kind}-max-listpack-value", "20000")]
-            middle = self.follow(DARTER, primary, "--rdb-version", version, *limits)
+            middle = self.follow(DARTER, primary, *options, *limits)
             self.assert_equal_data(primary, middle, self.follow(program, middle))
+
+    def test_a_redis_that_does_not_answer_the_probe_gets_its_sync(self) -> None:
+        primary = self.cluster.server(DARTER)
+        primary.ask("SET", "a", 1)
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            replica = self.cluster.server(REDIS8, ["--replica-announce-port", str(silent.getsockname()[1])])
+            replica.ask("REPLICAOF", "127.0.0.1", primary.port)
+            until("the key", lambda: replica.ask("GET", "a"))
 
     def test_elements_of_all_encodings_migrate_to_redis(self) -> None:
         darter, redis = self.cluster.server(DARTER, ["--rdb-version", "14"]), self.cluster.server(REDIS8)
@@ -119,7 +129,7 @@ class Chains(NewerTest):
 
 class Payloads(NewerTest):
     def test_keys_migrate_from_each_server_to_the_other_through_darter(self) -> None:
-        darter = self.cluster.server(DARTER, ["--repl-diskless-sync", "no"])
+        darter = self.cluster.server(DARTER, ["--repl-diskless-sync", "no", "--repl-check-commands", "no"])
         darter.ask("HSETEX", "long", "PXAT", LATE, "FIELDS", 3000, *range(6000))
         replicas = [self.follow(program, darter) for program in (REDIS8, VALKEY)]
         self.assertEqual((darter.folder / "dump.rdb").read_bytes()[:9], b"REDIS0012")

@@ -41,7 +41,7 @@ topic! {
         min_prefix: u32 = 2, "search-min-prefix", POSITIVE, [OWN];
         /// Time in milliseconds after which an unused cursor is deleted.
         cursor_max_idle: u32 = 300_000, "search-cursor-max-idle", POSITIVE, [OWN];
-        /// Work after which a query, a long command on arrays or time series, or the building of an index lets other commands run, in about nanoseconds.
+        /// Work after which a query, a long command such as ARSCAN, TS.RANGE or LMOVEM, or the building of an index lets other commands run, in about nanoseconds.
         step: u32 = 50_000, "search-step", POSITIVE, [DARTER];
         /// Most terms for which a prefix stands.
         max_expansions: u64 = 200, "search-max-prefix-expansions", WIDE_NATURAL, [OWN], ignored "a prefix always finds all its terms";

@@ -5,6 +5,7 @@ use super::FLAGS;
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::replication::members::on_primary::admit_member;
+use crate::replication::primary::probes::probe_before_sync;
 use crate::replication::replica::drain_old_primary::await_stream_end;
 use crate::replication::replica::role::{Requester, change_role_then};
 use crate::sessions::Connection;
@@ -16,10 +17,14 @@ use engine::command::number::integer;
 use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
+use engine::packed::listpack::Backlens;
 use engine::resp::reply::ReplyWriter;
 use persistence::rdb::format::Version;
+use replication::primary::needs::REDIS_8_8;
 use replication::primary::{Product, ResyncRequest};
 use replication::{ReplicationId, ReplicationOffset};
+use runtime::net::ConnId;
+use runtime::waiting::Waiting;
 use storage::replication::replica::following::ReplicationRole;
 
 const SYNC_FLAGS: Flags = FLAGS.union(Flags::NO_ASYNC_LOADING).union(Flags::NO_MULTI);
@@ -70,7 +75,51 @@ fn psync(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
         tracing::warn!(peer = %call.connection.socket.peer, "Failover request received for replid {name}.");
         return take_over(call, request);
     }
+    if may_be_redis_8_8(call) {
+        return begin_after_probe(call, request);
+    }
     begin(call.core, call.connection, request, false)
+}
+
+fn may_be_redis_8_8(call: &mut Call<'_>) -> bool {
+    let may_ask = call.core.context.settings.replication.check_commands;
+    let is_new = !call.connection.is_replica();
+    let introduction = call.connection.replication.introduction();
+    may_ask && is_new && introduction.is_redis_8 && introduction.port != 0
+}
+
+/// Redis 8.8 can crash on the listpacks that earlier versions need.
+fn begin_after_probe(call: &mut Call<'_>, request: Option<ResyncRequest>) -> Done {
+    note_address(call.connection);
+    let (conn, waiting) = (call.connection.conn, call.waiting);
+    let then = move |core: &mut ServerCore, is_8_8: bool| {
+        if is_8_8 && let Some(connection) = core.context.connections.get_mut(conn) {
+            connection.replication.introduction().backlens = Backlens::Shortest;
+        }
+        begin_late(core, conn, waiting, request);
+    };
+    probe_before_sync(call.core, call.connection, REDIS_8_8, then);
+    Ok(Answered::Later)
+}
+
+/// Continues a PSYNC that has waited, unless its sender has left.
+fn begin_late(
+    core: &mut ServerCore,
+    conn: ConnId,
+    waiting: Waiting,
+    request: Option<ResyncRequest>,
+) {
+    // The replication stream that follows is no reply, but replies to earlier requests have to be sent before it.
+    core.reply_to(waiting, |_, _| Ok(()));
+    let Some(mut connection) = core.context.connections.take(conn) else {
+        return;
+    };
+    if let Err(error) = begin(core, &mut connection, request, false) {
+        let mut reply = ReplyWriter::new(&mut connection.out.tail, connection.protocol);
+        reply.error(error.line());
+        core.context.mark(&mut connection);
+    }
+    core.context.connections.put(connection);
 }
 
 fn sync(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
@@ -109,19 +158,7 @@ fn take_over(call: &mut Call<'_>, request: Option<ResyncRequest>) -> Done {
         client: Some(id),
         text: format!("failover id={id} addr={}", call.connection.socket.peer),
     };
-    let then = move |core: &mut ServerCore, waiting| {
-        // The replication stream that follows is no reply, but replies to earlier requests have to be sent before it.
-        core.reply_to(waiting, |_, _| Ok(()));
-        let Some(mut connection) = core.context.connections.take(conn) else {
-            return;
-        };
-        if let Err(error) = begin(core, &mut connection, Some(request), false) {
-            let mut reply = ReplyWriter::new(&mut connection.out.tail, connection.protocol);
-            reply.error(error.line());
-            core.context.mark(&mut connection);
-        }
-        core.context.connections.put(connection);
-    };
+    let then = move |core: &mut ServerCore, waiting| begin_late(core, conn, waiting, Some(request));
     let waiting = call.waiting;
     await_stream_end(&mut call.core.context, request.offset, move |core| {
         // The sender may have disconnected and given up the failover meanwhile. Then it is still the primary.
@@ -159,6 +196,7 @@ fn begin(
     introduction.is_mute = is_mute;
     // Redis does not report its version. Tools keep the snapshot, which an earlier Darter may have to load.
     if introduction.product == Product::Redis
+        && introduction.backlens == Backlens::Padded
         && !introduction.wants_snapshot_only
         && !introduction.is_observer
     {

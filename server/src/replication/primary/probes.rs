@@ -1,4 +1,5 @@
-//! Asks a Redis or Valkey replica whether it has a command, and drops it if it has not.
+//! Asks a Redis or Valkey replica whether it has a command: before its sync, to choose the form of the snapshot, and before a
+//! write that needs the command, to drop the replica if it has not.
 //!
 //! The handshake shows neither the version of a Redis nor any modules. So a *probe* connects to the
 //! replica's port and sends the command's name alone. The error says whether the name is known.
@@ -17,6 +18,7 @@ use engine::effect::stream::encode;
 use engine::time::SteadyMillis;
 use peers::links::{PeerEvent, PeerId, Route};
 use replication::Resync;
+use replication::primary::needs::Witness;
 use replication::primary::probe::{answer, verdict};
 use replication::primary::screen::Need;
 use replication::primary::{Product, ReplicaId, ResyncRequest};
@@ -27,6 +29,8 @@ use std::time::Duration;
 /// varies: older modules declare no arity, so that READONLY or NOAUTH comes first.
 const NO_COMMAND: &str = "darter-probe";
 const TIMEOUT_MS: i64 = 5000;
+/// Shorter, as a replica behind a firewall waits this long at each connection.
+const TIMEOUT_BEFORE_SYNC_MS: i64 = 1000;
 
 /// The running probes of a core.
 #[derive(Default)]
@@ -34,18 +38,32 @@ pub(crate) struct Probes(Vec<Probe>);
 
 struct Probe {
     peer: PeerId,
-    /// Address of the replica.
-    name: String,
-    /// The connection whose stream waits for the result, if there is one.
-    waiting: Option<(ConnId, ReplicaId)>,
-    need: Need,
+    purpose: Purpose,
     requests: Vec<OwnedArgs>,
     replies: Vec<u8>,
     until: SteadyMillis,
 }
 
+/// Gets true if the replica has shown that it has the command.
+type Continuation = Box<dyn FnOnce(&mut ServerCore, bool)>;
+
+enum Purpose {
+    /// A write of the stream needs the command.
+    Write(ScreenedWrite),
+    /// A request for a sync waits for the result.
+    Sync(Continuation),
+}
+
+struct ScreenedWrite {
+    /// Address of the replica.
+    name: String,
+    /// The connection whose stream waits for the result, if there is one.
+    waiting: Option<(ConnId, ReplicaId)>,
+    need: Need,
+}
+
 impl Probes {
-    /// Starts a probe of the server behind `connection`.
+    /// Starts a probe of the server behind `connection`, for a write.
     pub(super) fn begin(
         &mut self,
         context: &mut CoreContext,
@@ -53,18 +71,40 @@ impl Probes {
         connection: &mut Connection,
         need: Need,
     ) {
+        let witness = need.witness;
+        let write = ScreenedWrite {
+            name: connection.replication.introduction().name(),
+            waiting: connection
+                .is_replica()
+                .then(|| (connection.conn, connection.replica_id())),
+            need,
+        };
+        self.connect(context, peers, connection, witness, Purpose::Write(write));
+    }
+
+    fn connect(
+        &mut self,
+        context: &mut CoreContext,
+        peers: &mut Links,
+        connection: &mut Connection,
+        witness: Witness,
+        purpose: Purpose,
+    ) {
+        let timeout_ms = match purpose {
+            Purpose::Write(_) => TIMEOUT_MS,
+            Purpose::Sync(_) => TIMEOUT_BEFORE_SYNC_MS,
+        };
         let replica = connection.replication.introduction().clone();
         let source = context.settings.network.bind_source_addr.as_ref();
         let route = Route {
             host: replica.ip.clone(),
             port: replica.port,
             source: source.and_then(|source| source.to_string().parse().ok()),
-            timeout: Duration::from_millis(TIMEOUT_MS.unsigned_abs()),
+            timeout: Duration::from_millis(timeout_ms.unsigned_abs()),
         };
         // Only Valkey 9 hides its commands before a login.
         let login = login(context, connection).filter(|_| replica.product == Product::Valkey);
-        let questions =
-            [NO_COMMAND, need.witness].map(|name| [name.as_bytes()].into_iter().collect());
+        let questions = [NO_COMMAND, witness].map(|name| [name.as_bytes()].into_iter().collect());
         let peer = peers.connect_to(context, Owner::Probe, route);
         // A replica that connects with TLS announces its TLS port.
         if connection.socket.is_tls {
@@ -72,18 +112,20 @@ impl Probes {
         }
         self.0.push(Probe {
             peer,
-            name: replica.name(),
-            waiting: connection
-                .is_replica()
-                .then(|| (connection.conn, connection.replica_id())),
-            need,
+            purpose,
             requests: login.into_iter().chain(questions).collect(),
             replies: Vec::new(),
-            until: SteadyMillis(context.steady.0 + TIMEOUT_MS),
+            until: SteadyMillis(context.steady.0 + timeout_ms),
         });
     }
 
-    /// A probe that has taken too long. The replica's messages cause a tick each second.
+    /// The time at which the next probe has taken too long.
+    #[inline]
+    pub(in crate::replication) fn deadline(&self) -> Option<SteadyMillis> {
+        self.0.iter().map(|probe| probe.until).min()
+    }
+
+    /// A probe that has taken too long.
     #[inline]
     pub(super) fn overdue(&self, now: SteadyMillis) -> Option<PeerId> {
         self.0
@@ -113,7 +155,9 @@ impl Probes {
             state.dropped.remove(&name);
             return Ok(());
         }
-        if !self.0.iter().any(|probe| probe.name == name) {
+        let is_running =
+            |probe: &Probe| matches!(&probe.purpose, Purpose::Write(write) if write.name == name);
+        if !self.0.iter().any(is_running) {
             self.begin(context, peers, connection, need);
         }
         // After any other code, Redis would try SYNC.
@@ -121,6 +165,24 @@ impl Probes {
             "NOMASTERLINK This replica was dropped: {reason}"
         )))
     }
+}
+
+/// Asks the server behind `connection` whether it has a command. `then` gets false also if it can't be asked.
+pub(crate) fn probe_before_sync(
+    core: &mut ServerCore,
+    connection: &mut Connection,
+    witness: Witness,
+    then: impl FnOnce(&mut ServerCore, bool) + 'static,
+) {
+    let purpose = Purpose::Sync(Box::new(then));
+    let probes = &mut core.replication.probes;
+    probes.connect(
+        &mut core.context,
+        &mut core.peers,
+        connection,
+        witness,
+        purpose,
+    );
 }
 
 /// AUTH with `masterauth`, if the replica has logged in here with that password. It chooses the
@@ -157,17 +219,25 @@ pub(crate) fn probe_event(core: &mut ServerCore, peer: PeerId, event: PeerEvent<
         PeerEvent::Closed(why) => Some(Err(why)),
     };
     let Some(answer) = answer else { return };
-    let (probe, context) = (probes.swap_remove(at), &mut core.context);
-    core.peers.hang_up(context, peer);
-    let (state, verdict) = (&context.process.replication, verdict(&probe.need, answer));
-    let waiting = probe.waiting.and_then(|(conn, id)| {
+    let probe = probes.swap_remove(at);
+    core.peers.hang_up(&mut core.context, peer);
+    match probe.purpose {
+        Purpose::Write(write) => pass_or_drop(core, write, answer),
+        Purpose::Sync(then) => then(core, answer == Ok(true)),
+    }
+}
+
+fn pass_or_drop(core: &mut ServerCore, write: ScreenedWrite, answer: Result<bool, String>) {
+    let context = &mut core.context;
+    let (state, verdict) = (&context.process.replication, verdict(&write.need, answer));
+    let waiting = write.waiting.and_then(|(conn, id)| {
         context
             .connections
             .get_mut(conn)
             .filter(|it| it.replica_id() == id)
     });
     match (verdict, waiting) {
-        (Ok(()), None) => state.dropped.remove(&probe.name),
+        (Ok(()), None) => state.dropped.remove(&write.name),
         (Err(_), None) => {}
         (Ok(()), Some(connection)) => {
             if let Some(screen) = connection
@@ -176,13 +246,13 @@ pub(crate) fn probe_event(core: &mut ServerCore, peer: PeerId, event: PeerEvent<
                 .as_mut()
                 .and_then(|it| it.screen.as_mut())
             {
-                screen.grant(probe.need.witness);
+                screen.grant(write.need.witness);
             }
             state.announce(context.me());
         }
         (Err(reason), Some(connection)) => {
-            tracing::warn!(peer = %probe.name, "Replica {} is dropped: {reason}", probe.name);
-            state.dropped.insert(probe.name, probe.need, reason);
+            tracing::warn!(peer = %write.name, "Replica {} is dropped: {reason}", write.name);
+            state.dropped.insert(write.name, write.need, reason);
             let conn = connection.conn;
             core.kill(conn);
         }
