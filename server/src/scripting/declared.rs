@@ -3,6 +3,7 @@
 use super::SharedScripting;
 use crate::core::context::CoreContext;
 use engine::command::args::Args;
+use engine::command::flags::Flags;
 use engine::command::head::ScriptBy;
 use engine::command::table::{CommandId, table};
 use lua::{Script, ScriptFlags, Sha};
@@ -67,6 +68,9 @@ pub(crate) fn mentions(
 
 /// True if the command is a script or function that names RENAME, RENAMENX or MOVE.
 pub(crate) fn may_move_values(context: &CoreContext, command: CommandId, args: &Args<'_>) -> bool {
+    if table().row(command).flags.contains(Flags::READONLY) {
+        return false;
+    }
     let search = || mentions(context, command, args, &[b"rename", b"'move'", b"\"move\""]);
     let scripting = &context.process.scripting;
     let known = &mut *context.declarations.borrow_mut();
