@@ -113,6 +113,7 @@ class Chains(NewerTest):
             replica = self.cluster.server(REDIS8, ["--replica-announce-port", str(silent.getsockname()[1])])
             replica.ask("REPLICAOF", "127.0.0.1", primary.port)
             until("the key", lambda: replica.ask("GET", "a"))
+        self.assertIn("can't be asked for its version", primary.log.read_text())
 
     def test_elements_of_all_encodings_migrate_to_redis(self) -> None:
         darter, redis = self.cluster.server(DARTER, ["--rdb-version", "14"]), self.cluster.server(REDIS8)

@@ -92,9 +92,17 @@ fn may_be_redis_8_8(call: &mut Call<'_>) -> bool {
 fn begin_after_probe(call: &mut Call<'_>, request: Option<ResyncRequest>) -> Done {
     note_address(call.connection);
     let (conn, waiting) = (call.connection.conn, call.waiting);
-    let then = move |core: &mut ServerCore, is_8_8: bool| {
-        if is_8_8 && let Some(connection) = core.context.connections.get_mut(conn) {
-            connection.replication.introduction().backlens = Backlens::Shortest;
+    let then = move |core: &mut ServerCore, is_8_8: Result<bool, String>| {
+        if let Some(connection) = core.context.connections.get_mut(conn) {
+            let introduction = connection.replication.introduction();
+            let name = introduction.name();
+            match is_8_8 {
+                Ok(true) => introduction.backlens = Backlens::Shortest,
+                Ok(false) => {}
+                Err(why) => tracing::warn!(
+                    peer = %name, "Replica {name} can't be asked for its version ({why}). If it is Redis 8.8 or later, set rdb-version 14"
+                ),
+            }
         }
         begin_late(core, conn, waiting, request);
     };

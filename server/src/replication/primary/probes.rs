@@ -44,8 +44,8 @@ struct Probe {
     until: SteadyMillis,
 }
 
-/// Gets true if the replica has shown that it has the command.
-type Continuation = Box<dyn FnOnce(&mut ServerCore, bool)>;
+/// Gets true if the replica has the command, or the reason why it can't be asked.
+type Continuation = Box<dyn FnOnce(&mut ServerCore, Result<bool, String>)>;
 
 enum Purpose {
     /// A write of the stream needs the command.
@@ -167,12 +167,12 @@ impl Probes {
     }
 }
 
-/// Asks the server behind `connection` whether it has a command. `then` gets false also if it can't be asked.
+/// Asks the server behind `connection` whether it has a command.
 pub(crate) fn probe_before_sync(
     core: &mut ServerCore,
     connection: &mut Connection,
     witness: Witness,
-    then: impl FnOnce(&mut ServerCore, bool) + 'static,
+    then: impl FnOnce(&mut ServerCore, Result<bool, String>) + 'static,
 ) {
     let purpose = Purpose::Sync(Box::new(then));
     let probes = &mut core.replication.probes;
@@ -223,7 +223,7 @@ pub(crate) fn probe_event(core: &mut ServerCore, peer: PeerId, event: PeerEvent<
     core.peers.hang_up(&mut core.context, peer);
     match probe.purpose {
         Purpose::Write(write) => pass_or_drop(core, write, answer),
-        Purpose::Sync(then) => then(core, answer == Ok(true)),
+        Purpose::Sync(then) => then(core, answer),
     }
 }
 
