@@ -58,6 +58,8 @@ pub struct Stored {
     pub may_be_empty: bool,
     /// The point of a replication stream up to which the files have the data, if they say so.
     pub position: Option<replication::primary::ResyncRequest>,
+    /// The node has written them as a primary. So they may end with writes that its group has discarded in a failover.
+    pub is_of_primary: bool,
 }
 
 /// Event for the state machine.

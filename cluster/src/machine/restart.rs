@@ -57,6 +57,7 @@ impl Machine {
         }
         self.note_own_keys(&stored.slots);
         self.data.stored = stored.position;
+        self.data.is_stored_by_primary = stored.is_of_primary;
         let has_keys = !stored.slots.is_empty();
         // An append-only file has every write, but no offset to compare.
         self.restart = match stored.is_from_log && (has_keys || stored.may_be_empty) {
@@ -159,6 +160,7 @@ impl Machine {
                 let line = "A replica has more data than this node has loaded, and is asked to take over. If it does not, send it \
                     CLUSTER FAILOVER FORCE, or stop it to give its data up";
                 self.log(Level::Warning, line.to_owned());
+                self.view_is_old = true;
                 now
             }
         };

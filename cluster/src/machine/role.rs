@@ -39,6 +39,8 @@ pub(super) struct Data {
     pub(super) is_ahead: bool,
     /// Position of the files that this node has loaded, until a primary sends other data.
     pub(super) stored: Option<ResyncRequest>,
+    /// See [`super::Stored::is_of_primary`].
+    pub(super) is_stored_by_primary: bool,
     /// The offset of that position if it is beyond the snapshot that the primary has loaded, and otherwise 0. After a start from
     /// an AOF, `offset` is 0 instead: a primary that has done the same counts from 0, so a stale replica would look newer.
     pub(super) offset_beyond_primary: u64,

@@ -5,6 +5,7 @@
 //! - It keeps its data, and stands for election, if that node has lost data in a restart and has accepted no write since.
 
 use replication::history::Former;
+use replication::restart::AofPosition;
 use replication::{ReplicationId, ReplicationOffset};
 
 use super::election::{Cause, Election};
@@ -54,8 +55,9 @@ impl Content {
                 end: ReplicationOffset(next_byte.checked_sub(1)?),
             })
         };
+        let adopted = field("aof_snapshot_position").and_then(AofPosition::parse);
         Some(Content {
-            former: former(),
+            former: former().or(adopted.map(Former::from)),
             offset: field("master_repl_offset")?.parse().ok()?,
             has_keys: info
                 .lines()
@@ -134,12 +136,9 @@ impl Machine {
         // Members compare their data by themselves, and offsets of different terms say nothing.
         let compares = !self.is_bound(NodeKey::ME) && !self.is_bound(primary);
         let content = source.content.filter(|_| compares);
-        let stored_beyond = self.data.stored.filter(|stored| {
-            let unwritten = content.filter(|content| !content.is_written);
-            let former = unwritten.and_then(|content| content.former);
-            former.is_some_and(|former| stored.is_beyond(former))
-        });
-        self.data.offset_beyond_primary = stored_beyond.map_or(0, |stored| stored.offset.0);
+        self.data.offset_beyond_primary = content
+            .and_then(|content| self.stored_beyond(content))
+            .unwrap_or(0);
         self.data.is_group_empty =
             source.own_slots.is_empty() && source.content.is_some_and(|it| !it.has_keys);
         if !content.is_some_and(|content| self.is_ahead_of(primary, content)) {
@@ -148,7 +147,7 @@ impl Machine {
         }
         if !std::mem::replace(&mut self.data.is_ahead, true) {
             let line = format!(
-                "{} has restarted with less data than this replica has, or was promoted while empty. If no replica takes over, send CLUSTER FAILOVER FORCE \
+                "{} has restarted or was promoted with less data than this replica has. If no replica takes over, send CLUSTER FAILOVER FORCE \
                  here, or CLUSTER RESET to give the data up",
                 self.label(primary)
             );
@@ -167,6 +166,17 @@ impl Machine {
         }
         self.send_fail(primary);
         Err("it has lost data that this replica has".to_owned())
+    }
+
+    /// The offset with which this replica stands for election, if its files have writes that an unchanged primary lacks.
+    fn stored_beyond(&self, content: Content) -> Option<u64> {
+        let former = content.former.filter(|_| !content.is_written)?;
+        let stored = self.data.stored.filter(|stored| stored.is_beyond(former))?;
+        if self.data.is_stored_by_primary {
+            // Discarded writes must not outrank a replica that has those of this node's successor.
+            return Some(former.end.0 + 1);
+        }
+        Some(stored.offset.0)
     }
 
     /// True if the primary has lost data. FLUSHALL raises its offset, and so is never taken for that.

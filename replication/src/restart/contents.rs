@@ -23,6 +23,11 @@ impl Source {
         matches!(self, Source::Aof(label) if label.is_primary())
     }
 
+    /// True for an AOF that has only a snapshot, which the server has never served.
+    pub fn is_adopted_snapshot(self) -> bool {
+        matches!(self, Source::Aof(Label::Snapshot(_)))
+    }
+
     /// The position of the data, if it comes from an AOF that has one.
     pub fn aof_position(self) -> Option<AofPosition> {
         match self {

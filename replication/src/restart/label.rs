@@ -69,6 +69,15 @@ impl From<AofPosition> for ResyncRequest {
     }
 }
 
+impl From<AofPosition> for Former {
+    fn from(position: AofPosition) -> Self {
+        Former {
+            id: position.history,
+            end: position.offset,
+        }
+    }
+}
+
 /// The statement of an AOF about its data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Label {
@@ -122,10 +131,7 @@ impl Label {
         };
         let text = std::str::from_utf8(text).unwrap_or_default().trim_end();
         if let Some(position) = text.strip_prefix(SNAPSHOT).and_then(AofPosition::parse) {
-            *self = Label::Snapshot(Former {
-                id: position.history,
-                end: position.offset,
-            });
+            *self = Label::Snapshot(position.into());
             return;
         }
         match (&mut *self, text.parse::<u64>(), text.split_once(':')) {

@@ -283,6 +283,9 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
     if !view.has_same_slots(&former) {
         node(&mut core.cluster).slots_changed_at = core.context.steady;
     }
+    if view.may_be_copied && !former.may_be_copied {
+        crate::replication::restart::labels::end_snapshot_label(&core.context);
+    }
     if view.paused != former.paused {
         node(&mut core.cluster).has_script_grace = !view.paused.is_disjoint(&former.mine);
     }

@@ -118,15 +118,16 @@ impl CoreCluster {
 fn report_stored(context: &mut CoreContext, is_from_log: bool) {
     count_data(context, move |core, contents| {
         let replication = &core.context.process.replication;
-        let may_be_empty = contents.may_be_empty(replication.guard.source());
+        let source = replication.guard.source();
         let position = replication.stored_position();
         find_used_slots(&mut core.context, move |core, slots| {
             super::definitions::report(core);
             let stored = Box::new(Stored {
                 slots,
-                is_from_log,
-                may_be_empty,
+                is_from_log: is_from_log && !source.is_adopted_snapshot(),
+                may_be_empty: contents.may_be_empty(source),
                 position,
+                is_of_primary: source.is_aof_of_primary(),
             });
             node(&mut core.cluster).end_duty(&mut core.context, Some(ToBus::Loaded(stored)));
         });

@@ -1,12 +1,14 @@
 """After a restart of a primary and its replica, the newer data survives."""
 
+import contextlib
 import itertools
 import shutil
 import signal
 
-from cluster_nodes import DARTER, until
+from cluster_nodes import DARTER, PATIENCE, until
 from common import A, PlainTest, await_figure
 from plain_nodes import PlainNode
+from resp_link import Link, tag_of
 
 
 class StaleReplica(PlainTest):
@@ -133,3 +135,71 @@ class NewerReplica(PlainTest):
         self.replica.start()
         self.primary.start()
         self.assert_both_have("new")
+
+
+class WithVoters(PlainTest):
+    """Restarts in a cluster of three primaries, which elects only while two of them run. The first primary has the key."""
+
+    def form(self, replicas: int, *options: str) -> list[PlainNode]:
+        self.cluster = self.new_servers(node_timeout=2000)
+        self.cluster.options += options
+        self.cluster.form([DARTER] * 3)
+        self.primary, *self.voters = self.cluster.nodes
+        self.key = tag_of(0)
+        followers = [self.cluster.add(DARTER) for _ in range(replicas)]
+        for node in followers:
+            node.ask("CLUSTER", "MEET", "127.0.0.1", self.primary.port)
+            until(f"{node} to know its primary", lambda: self.primary.id in node.view())
+            node.ask("CLUSTER", "REPLICATE", self.primary.id)
+        self.cluster.settle()
+        return followers
+
+    def write(self, primary: PlainNode, value: str, copies: int) -> None:
+        """Returns when the AOFs of so many replicas have the value."""
+        with contextlib.closing(Link(primary.port, PATIENCE)) as link:
+            link.ask("SET", self.key, value)
+            self.assertGreaterEqual(link.ask("WAITAOF", int(not copies), copies, 0)[1], copies)
+
+    def assert_value(self, value: str) -> None:
+        self.cluster.settle()
+        self.assertEqual(self.cluster.owner(0).ask("GET", self.key), value)
+
+    def test_a_primary_that_stops_while_it_gives_way_is_not_trusted_later(self) -> None:
+        for options in (["--appendonly", "no", "--save", "3600 1"], ["--appendonly", "yes"]):
+            with self.subTest(options=options):
+                [replica] = self.form(1, "--appendonly", "yes")
+                self.write(self.primary, "old", 1)
+                self.primary.ask("SAVE")
+                self.write(self.primary, "new", 1)
+                for node in (*self.voters, replica, self.primary):
+                    node.stop(signal.SIGKILL)
+                shutil.rmtree(self.primary.folder / "appendonlydir")
+                self.primary.options += options
+                replica.start()
+                self.primary.start()
+                until("the primary to give way", lambda: "is asked to take over" in self.primary.log.read_text())
+                for node in (self.primary, replica):
+                    node.stop(signal.SIGTERM)
+                for node in (*self.voters, replica, self.primary):
+                    node.start()
+                self.assert_value("new")
+                self.cluster.close()
+
+    def test_discarded_writes_of_a_former_primary_do_not_beat_those_of_its_successor(self) -> None:
+        successor, witness = self.form(2, "--appendonly", "yes")
+        witness.set("cluster-replica-no-failover", "yes")
+        self.write(self.primary, "old", 2)
+        successor.ask("SAVE")
+        self.primary.ask("ACL", "SETUSER", "default", "-psync", "-sync")
+        self.primary.ask("CLIENT", "KILL", "TYPE", "replica")
+        self.write(self.primary, "discarded" * 1000, 0)
+        self.primary.stop(signal.SIGKILL)
+        until("a failover", lambda: witness.primary_port() == successor.port and self.cluster.is_online(witness))
+        until("the successor to serve", lambda: successor.fields("CLUSTER", "INFO")["cluster_state"] == "ok")
+        witness.set("cluster-replica-no-failover", "no")
+        self.write(successor, "new", 1)
+        successor.stop(signal.SIGKILL)
+        shutil.rmtree(successor.folder / "appendonlydir")
+        self.primary.start()
+        successor.start()
+        self.assert_value("new")

@@ -64,6 +64,13 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     if source.is_aof_of_primary() {
         text.switch("master_loaded_own_aof", true);
     }
+    // Replicas of a cluster compare their own files with it, as they do with `master_replid2` after a start from the snapshot itself.
+    if let Some(position) = source
+        .aof_position()
+        .filter(|_| source.is_adopted_snapshot())
+    {
+        text.line("aof_snapshot_position", position.to_string());
+    }
     if let Some(group) = state.guard.group() {
         text.line("sentinel_group", group);
         if let Some(host) = &report.settings.replication.announce_ip {

@@ -41,12 +41,19 @@ fn current_label(core: &ServerCore) -> Option<Label> {
 
 /// Adapts the label to a new standing. The caller holds the lock of `stage`, so that labels keep the order of the changes.
 pub(super) fn label_standing(context: &CoreContext, stage: &Stage) {
-    let append_only = &context.process.storage.append_only;
-    // Heartbeats alone take the replicas of a serving primary beyond its snapshot, so they would outdate it at each restart.
-    if matches!(stage.standing(), Standing::Open | Standing::Trusted) && append_only.has_file() {
-        append_only.order(Order::EndSnapshotLabel);
+    if matches!(stage.standing(), Standing::Open | Standing::Trusted) {
+        end_snapshot_label(context);
     }
     label_if_outdated(context, stage);
+}
+
+/// To be called when a server begins to serve. Heartbeats alone take its replicas beyond its snapshot, so they would outdate it at
+/// each restart.
+pub(crate) fn end_snapshot_label(context: &CoreContext) {
+    let append_only = &context.process.storage.append_only;
+    if append_only.has_file() {
+        append_only.order(Order::EndSnapshotLabel);
+    }
 }
 
 fn label_if_outdated(context: &CoreContext, stage: &Stage) {

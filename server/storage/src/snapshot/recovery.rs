@@ -249,9 +249,13 @@ fn load_first_base(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<
     aof::start::go_on(storage, manifest, end)
 }
 
+fn compares_with_replicas(storage: &Storage, settings: &Settings) -> bool {
+    storage.replication.guard.group().is_some() || settings.cluster.enabled
+}
+
 /// The label of an AOF that begins with the snapshot.
 fn first_label(storage: &Storage, settings: &Settings) -> Label {
-    if storage.replication.guard.group().is_none() {
+    if !compares_with_replicas(storage, settings) {
         return Label::Unknown;
     }
     let position = load::position(storage, settings, settings.snapshot.dbfilename.as_path());
@@ -285,7 +289,7 @@ fn load_log(
     }
     let state = &storage.replication;
     if let Label::Snapshot(snapshot_end) = end.label {
-        if state.guard.group().is_none() {
+        if !compares_with_replicas(storage, settings) {
             // Nothing would end the label, and a rewrite would repeat it after later writes.
             end.label = Label::Unknown;
         } else if end.notes.last().is_none() && !state.following.is_replica() {
