@@ -69,8 +69,8 @@ describe("bullmq", () => {
     const queue = newQueue();
     const order = [];
     await queue.pause();
-    const added = Date.now();
-    await queue.add("delayed", {}, { delay: 300 });
+    // On a busy machine, a short delay could end before the other jobs have run.
+    const delayed = await queue.add("delayed", {}, { delay: 3_600_000 });
     for (const priority of [30, 10, 20]) await queue.add(`priority ${priority}`, {}, { priority });
     await queue.add("plain", {});
     assert.deepEqual(await queue.getJobCounts("delayed", "paused", "prioritized"), { delayed: 1, paused: 1, prioritized: 3 });
@@ -80,6 +80,9 @@ describe("bullmq", () => {
       if (name === "delayed") finished = Date.now();
     });
     await queue.resume();
+    await counted(queue, "completed", 4);
+    const added = Date.now();
+    await delayed.changeDelay(300);
     await counted(queue, "completed", 5);
     assert.deepEqual(order, ["plain", "priority 10", "priority 20", "priority 30", "delayed"]);
     assert.ok(finished - added >= 290, `a delay of 300 ms took ${finished - added}`);
