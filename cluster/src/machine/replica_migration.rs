@@ -26,7 +26,7 @@ impl Machine {
             .replicas_of(mine)
             .filter(|(_, node)| node.is_reachable())
             .count();
-        if most < 2 || count(mine) != most || left <= barrier {
+        if most < 2 || count(mine) != most || left <= barrier || !self.is_working(mine) {
             return;
         }
         // One replica goes at a time: of the groups that have most, the one with the smallest id.
@@ -39,6 +39,16 @@ impl Machine {
             self.log_about(target, Level::Notice, line);
             self.follow(target);
         }
+    }
+
+    /// False if this replica's primary may have died or lost data, long before it counts as failed. The replicas that would stay
+    /// may be stale, and a migration deletes this node's copy.
+    fn is_working(&self, primary: NodeKey) -> bool {
+        let node = &self.table[primary];
+        let contact = &node.contact;
+        let is_answering =
+            contact.link.is_some() && !contact.is_refusing && !self.is_overdue(primary);
+        node.is_reachable() && is_answering && !contact.is_starting && !self.is_primary_behind()
     }
 
     /// Number of replicas of each primary that have not failed.

@@ -99,6 +99,32 @@ fn a_primary_that_was_stopped_before_it_served_does_not_trust_old_messages() {
 }
 
 #[test]
+fn no_replica_migrates_while_its_primary_is_silent() {
+    play(3, 4, |world| {
+        let (silent, orphan) = (world.id(0), world.id(1));
+        let count_replicas = |world: &World, primary: NodeId| {
+            let follows = |server: &usize| matches!(world.servers[*server].role, Role::Replica { of, .. } if of == primary);
+            [3, 6].into_iter().filter(follows).count()
+        };
+        world.crash(4, true);
+        world.run(3 * TIMEOUT)?;
+        world.set_all(|settings| {
+            settings.allow_replica_migration = true;
+            settings.node_timeout = 30 * TIMEOUT;
+        });
+        world.crash(0, true);
+        world.run(8 * TIMEOUT)?;
+        assert_eq!(count_replicas(world, silent), 2);
+        world.start(0);
+        world.run_until("a replica migrates", |world| {
+            count_replicas(world, orphan) == 1
+        })?;
+        world.set_all(|settings| settings.node_timeout = TIMEOUT);
+        Ok(())
+    });
+}
+
+#[test]
 fn all_nodes_learn_the_offsets_of_all_replicas() -> Result<(), Failure> {
     // With a short timeout, gossip is too old to take the place of PINGs.
     const USUAL_TIMEOUT: i64 = 15_000;
