@@ -107,11 +107,10 @@ class Harm(ImportTest):
 
     def test_a_large_lua_heap_is_collected_in_steps(self) -> None:
         source = self.with_large_lua_heap("for i = 1, 60 do redis.call('RPUSH', 'large', i .. long) end")
-        source.ask("CONFIG", "SET", "slowlog-log-slower-than", 0, "slowlog-max-len", 1000)
-        source.ask("CONFIG", "SET", "maxmemory", figure(source, "used_memory") + 2_000_000)
-        self.assert_tool(0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
-        self.assertEqual(figure(source, "evicted_keys"), 0)
-        self.assertIn("collectgarbage('step'", str(source.ask("SLOWLOG", "GET", 1000)))
+        before = figure(source, "number_of_cached_scripts")
+        self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+        # One script measures, and the other takes the steps.
+        self.assertEqual(figure(source, "number_of_cached_scripts"), before + 2)
 
     def test_a_huge_element_is_not_read_beside_a_large_lua_heap(self) -> None:
         source = self.with_large_lua_heap("for i = 1, 600 do redis.call('RPUSH', 'large', i == 300 and string.rep(long, 60) or i) end")
