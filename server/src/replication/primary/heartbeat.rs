@@ -133,7 +133,12 @@ fn keep_waiting_alive(context: &mut CoreContext) {
         .iter()
         .filter(|replica| match replica.stage {
             Stage::Waits { since } => context.steady.0 - since.0 >= PERIOD,
-            Stage::Loads { .. } => true,
+            // Clients such as Redis's tests expect the reply to PSYNC first. Each look renews `progress`, so it is under a period old.
+            Stage::Loads {
+                progress,
+                has_begun,
+                ..
+            } => has_begun || context.steady.0 - progress.0 >= PERIOD / 2,
             _ => false,
         });
     let links: Vec<_> = waits.map(|replica| replica.link).collect();
