@@ -87,9 +87,8 @@ impl Machine {
         match self.table[sender].contact.accepted {
             // A node that connects again has lost its former link.
             Some(before) => self.close_link(before),
-            // Redis recognises a link that it has accepted from a stranger only by the next message on it.
-            None if self.table[sender].contact.asked.is_none() => self.ping(sender),
-            None => {}
+            // A PING from here would overtake the reply that completes the sender's handshake, so it waits for the tick.
+            None => self.table[sender].contact.may_miss_our_link = true,
         }
         self.table[sender].contact.accepted = Some(id);
     }

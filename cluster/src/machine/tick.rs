@@ -89,6 +89,7 @@ impl Machine {
                     // opens a new one.
                     self.close_link(id);
                 } else if node.contact.asked.is_none() && self.is_ping_due(key) {
+                    self.table[key].contact.may_miss_our_link = false;
                     self.ping(key);
                 } else if is_unanswered
                     && node.silence(now) <= half
@@ -126,6 +127,7 @@ impl Machine {
             || self.awaits_source(key))
             && node.contact.pinged.is_none_or(|at| age(at) >= REPETITION);
         is_unknown_there
+            || node.contact.may_miss_our_link
             || awaits_answer
             || has_question
             || repeats_question
