@@ -26,7 +26,7 @@ use crate::history::Former;
 use crate::primary::ResyncRequest;
 
 /// Time in milliseconds within which each running replica connects. They try once a second.
-const REUNION: i64 = 2500;
+pub const REUNION: i64 = 2500;
 /// Longest wait for replicas that are up but don't connect, in milliseconds. They may be loading their own files.
 const LONGEST_WAIT: i64 = 60_000;
 /// Time in milliseconds after which a replica with more data counts as gone, unless it asks again.

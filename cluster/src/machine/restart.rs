@@ -8,17 +8,16 @@
 //! Invariant: before `Done` a primary serves no slot and refuses PSYNC. So replicas of Redis keep their data, too.
 
 use engine::time::SteadyMillis;
+use replication::restart::REUNION;
 
-use super::role::UNKNOWN_OFFSET;
+use super::role::{StoredPosition, UNKNOWN_OFFSET};
 use super::{Level, Machine, Stored};
-use crate::nodes::{Node, NodeKey};
+use crate::nodes::NodeKey;
 
 /// Time in milliseconds between two FAILs of a primary about itself.
 pub(super) const REMINDER: i64 = 1000;
 /// Time in node timeouts, and least time in milliseconds, that a primary with data waits for a replica that may never stand.
 const CANDIDATE_TIMEOUT: (i64, i64) = (4, 10_000);
-/// Time in milliseconds within which a replica that has loaded its AOF connects, and compares its position. It tries once a second.
-const CONNECTION_TIME: i64 = 2500;
 
 /// Progress of the start.
 #[derive(Clone, Copy, Debug)]
@@ -41,6 +40,22 @@ pub(super) struct Comparison {
     yielding: Option<Yielding>,
 }
 
+/// What the replicas have replied to a restarted primary so far.
+#[derive(Default)]
+struct Replies {
+    has_replicas: bool,
+    /// A replica has not replied.
+    lacks_any: bool,
+    /// A replica that is present has not replied.
+    lacks_present: bool,
+    /// A replica has keys, but no offset yet.
+    has_unknown_offset: bool,
+    /// A replica that is present has more data.
+    is_ahead: bool,
+    /// Such a replica is sure to stand for election.
+    will_stand: bool,
+}
+
 /// State of a primary that waits to be replaced.
 #[derive(Clone, Copy, Debug)]
 struct Yielding {
@@ -56,8 +71,10 @@ impl Machine {
             return;
         }
         self.note_own_keys(&stored.slots);
-        self.data.stored = stored.position;
-        self.data.is_stored_by_primary = stored.is_of_primary;
+        self.data.stored = stored.position.map(|position| StoredPosition {
+            position,
+            is_of_primary: stored.is_of_primary,
+        });
         let has_keys = !stored.slots.is_empty();
         // An append-only file has every write, but no offset to compare.
         self.restart = match stored.is_from_log && (has_keys || stored.may_be_empty) {
@@ -106,48 +123,50 @@ impl Machine {
         if !self.me().is_primary() || !self.holds_data(NodeKey::ME) || self.is_bound(NodeKey::ME) {
             return self.end_restart();
         }
-        let replicas = self.table.replicas_of(NodeKey::ME).map(|(_, node)| node);
-        let replicas: Vec<&Node> = replicas.collect();
-        // A replica that only others take for failed may just have returned.
-        let timeout = self.settings.node_timeout;
-        let present = replicas.iter().filter(|node| {
-            // A refusal at its former address says nothing about a replica that may have moved.
-            let is_dead =
-                comparison.has_keys && node.contact.is_refusing && !self.is_searchable(node);
-            node.silence(self.now.steady) <= timeout && !is_dead
-        });
-        let (mut is_complete, mut is_ahead, mut will_stand) = (true, false, false);
-        for node in present {
-            match node.contact.replied_offset {
-                None => is_complete = false,
-                Some(offset) if self.yields_to(offset) => {
-                    is_ahead = true;
-                    will_stand |= !node.contact.delays_elections && !node.is_passive;
-                }
-                Some(_) => {}
-            }
-        }
+        let replies = self.replies_of_replicas(comparison.has_keys);
         let now = self.now.steady;
-        comparison.complete_since = is_complete.then(|| comparison.complete_since.unwrap_or(now));
+        let complete_since = comparison.complete_since.unwrap_or(now);
+        comparison.complete_since = (!replies.lacks_present).then_some(complete_since);
         self.restart = Restart::Comparing(comparison);
-        let is_unknown = |node: &&Node| node.contact.replied_offset == Some(UNKNOWN_OFFSET);
-        let is_early = |since: SteadyMillis| now.0 - since.0 < CONNECTION_TIME;
-        let awaits_position = comparison.has_keys
-            && replicas.iter().any(is_unknown)
-            && comparison.complete_since.is_some_and(is_early);
+        // A replica that has loaded its AOF compares its position only when it connects.
+        let awaits_position =
+            comparison.has_keys && replies.has_unknown_offset && now.0 - complete_since.0 < REUNION;
         // Until the end of the delay nothing is served anyway, and replicas that the file lacks have time to show up.
         let is_due = !self.is_in_start_delay();
-        let has_replied = |node: &&Node| node.contact.replied_offset.is_some();
-        let is_unanimous = !replicas.is_empty() && replicas.iter().all(has_replied);
-        if is_ahead && is_due {
-            self.yield_to_replica(comparison, will_stand);
-        } else if !is_ahead && is_complete && !awaits_position && (is_due || is_unanimous) {
-            if !is_unanimous && !replicas.is_empty() {
+        let is_unanimous = replies.has_replicas && !replies.lacks_any;
+        if replies.is_ahead {
+            if is_due {
+                self.yield_to_replica(comparison, replies.will_stand);
+            }
+        } else if !replies.lacks_present && !awaits_position && (is_due || is_unanimous) {
+            if replies.lacks_any {
                 let line = "A replica does not reply, so it may have more data than this node has loaded. This node stays the primary";
                 self.log(Level::Warning, line.to_owned());
             }
             self.end_restart();
         }
+    }
+
+    fn replies_of_replicas(&self, has_keys: bool) -> Replies {
+        let mut replies = Replies::default();
+        for (_, node) in self.table.replicas_of(NodeKey::ME) {
+            let offset = node.contact.replied_offset;
+            replies.has_replicas = true;
+            replies.lacks_any |= offset.is_none();
+            replies.has_unknown_offset |= offset == Some(UNKNOWN_OFFSET);
+            // A refusal at its former address says nothing about a replica that may have moved.
+            let is_dead = has_keys && node.contact.is_refusing && !self.is_searchable(node);
+            // A replica that only others take for failed may just have returned.
+            if is_dead || node.silence(self.now.steady) > self.settings.node_timeout {
+                continue;
+            }
+            replies.lacks_present |= offset.is_none();
+            if offset.is_some_and(|offset| self.yields_to(offset)) {
+                replies.is_ahead = true;
+                replies.will_stand |= !node.contact.delays_elections && !node.is_passive;
+            }
+        }
+        replies
     }
 
     /// Has the replicas begin an election. `will_stand` is false if those with more data may be unable to.

@@ -38,12 +38,18 @@ pub(super) struct Data {
     /// The last connection to the primary has shown that it has lost data.
     pub(super) is_ahead: bool,
     /// Position of the files that this node has loaded, until a primary sends other data.
-    pub(super) stored: Option<ResyncRequest>,
-    /// See [`super::Stored::is_of_primary`].
-    pub(super) is_stored_by_primary: bool,
+    pub(super) stored: Option<StoredPosition>,
     /// The offset of that position if it is beyond the snapshot that the primary has loaded, and otherwise 0. After a start from
     /// an AOF, `offset` is 0 instead: a primary that has done the same counts from 0, so a stale replica would look newer.
     pub(super) offset_beyond_primary: u64,
+}
+
+/// The position that a node's files record.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StoredPosition {
+    pub(super) position: ResyncRequest,
+    /// See [`super::Stored::is_of_primary`].
+    pub(super) is_of_primary: bool,
 }
 
 impl Data {

@@ -10,6 +10,7 @@ use replication::{ReplicationId, ReplicationOffset};
 
 use super::election::{Cause, Election};
 use super::restart::Restart;
+use super::role::UNKNOWN_OFFSET;
 use super::{Action, Level, Machine};
 use crate::nodes::{NodeId, NodeKey};
 use crate::slots::SlotSet;
@@ -171,12 +172,15 @@ impl Machine {
     /// The offset with which this replica stands for election, if its files have writes that an unchanged primary lacks.
     fn stored_beyond(&self, content: Content) -> Option<u64> {
         let former = content.former.filter(|_| !content.is_written)?;
-        let stored = self.data.stored.filter(|stored| stored.is_beyond(former))?;
-        if self.data.is_stored_by_primary {
+        let stored = self.data.stored?;
+        if !stored.position.is_beyond(former) {
+            return None;
+        }
+        if stored.is_of_primary {
             // Discarded writes must not outrank a replica that has those of this node's successor.
             return Some(former.end.0 + 1);
         }
-        Some(stored.offset.0)
+        Some(stored.position.offset.0)
     }
 
     /// True if the primary has lost data. FLUSHALL raises its offset, and so is never taken for that.
@@ -188,7 +192,7 @@ impl Machine {
         if data.offset_beyond_primary > 0 && !self.settings.replica_no_failover {
             return true;
         }
-        if content.offset >= data.offset.max(1) {
+        if content.offset >= data.offset.max(UNKNOWN_OFFSET) {
             return false;
         }
         if !content.has_keys {

@@ -14,15 +14,11 @@ use engine::time::SteadyMillis;
 use replication::members::reign::Fate;
 use replication::members::{Hello, Membership, Notice, Refusal, Shortage, Welcome};
 use replication::primary::{LogStatus, ResyncRequest};
-use replication::restart::Claims;
+use replication::restart::{Claims, REUNION};
 use replication::{ReplicationOffset, Resync};
 use storage::replication::members::guests::{Guest, is_farewell_due, leave_as_guest};
 use storage::replication::members::shared::State;
 use storage::replication::primary::link::{Greeted, Supply};
-
-/// Time in milliseconds after the start in which a primary lists no members. It may have restarted, and must then meet a replica
-/// of its former group before it founds a new one with empty replicas.
-const REUNION: i64 = 2500;
 
 /// Replicas repeat their handshake after an error with this code.
 const CHANGED: CommandError =
@@ -363,6 +359,7 @@ pub(in crate::replication) fn run_member_tasks(core: &mut ServerCore) {
         || process.shutdown.awaits_replicas();
     let mut state = replication.members.lock();
     let started = *state.started.get_or_insert(context.steady);
+    // After a restart it must meet a replica of its former group before it founds a new one with empty replicas.
     let is_settled = context.steady.0 - started.0 >= REUNION;
     if !is_leaving && !state.is_handing_over && is_streaming(context) {
         if state.reign.as_ref().is_some_and(|reign| reign.is_blank()) {

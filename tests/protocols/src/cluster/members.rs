@@ -5,14 +5,12 @@ use cluster::machine::{Event, Machine, Member};
 use engine::time::SteadyMillis;
 use replication::ReplicationOffset;
 use replication::members::{MemberId, Membership, Origin, Refusal, Term, Welcome};
+use replication::restart::REUNION;
 
 use super::copies::{Link, REST};
 use super::fault::Fault;
 use super::server::{Copying, Role, Server};
 use super::world::World;
-
-/// Milliseconds for which a restarted primary founds no group, and an outdated one stays so.
-const REUNION: i64 = 2500;
 
 /// A server as a member.
 #[derive(Clone, Debug)]
