@@ -75,17 +75,20 @@ fn psync(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
         tracing::warn!(peer = %call.connection.socket.peer, "Failover request received for replid {name}.");
         return take_over(call, request);
     }
-    if may_be_redis_8_8(call) {
+    if needs_version_of_replica(call) {
         return begin_after_probe(call, request);
     }
     begin(call.core, call.connection, request, false)
 }
 
-fn may_be_redis_8_8(call: &mut Call<'_>) -> bool {
-    let may_ask = call.core.context.settings.replication.check_commands;
+/// True if the replica may be Redis 8.8, and `rdb-version` does not already choose the listpacks for it.
+fn needs_version_of_replica(call: &mut Call<'_>) -> bool {
+    let settings = &call.core.context.settings;
+    let is_open = Version(settings.snapshot.rdb_version).backlens_of_redis() == Backlens::Padded;
+    let may_ask = settings.replication.check_commands;
     let is_new = !call.connection.is_replica();
     let introduction = call.connection.replication.introduction();
-    may_ask && is_new && introduction.is_redis_8 && introduction.port != 0
+    is_open && may_ask && is_new && introduction.is_redis_8 && introduction.port != 0
 }
 
 /// Redis 8.8 can crash on the listpacks that earlier versions need.
