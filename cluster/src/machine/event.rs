@@ -56,6 +56,8 @@ pub struct Stored {
     pub is_from_log: bool,
     /// That file shows that a lack of keys is no loss.
     pub may_be_empty: bool,
+    /// Replication offset at which a primary's snapshot ends. Expiries raise the running offset, although they add no data.
+    pub snapshot_end: u64,
     /// The point of a replication stream up to which the files have the data, if they say so.
     pub position: Option<replication::primary::ResyncRequest>,
     /// The node has written them as a primary. So they may end with writes that its group has discarded in a failover.

@@ -35,6 +35,8 @@ pub(super) enum Restart {
 pub(super) struct Comparison {
     has_keys: bool,
     is_from_log: bool,
+    /// See [`Stored::snapshot_end`].
+    snapshot_end: u64,
     /// Time since which all replicas that are present have replied.
     complete_since: Option<SteadyMillis>,
     yielding: Option<Yielding>,
@@ -82,6 +84,7 @@ impl Machine {
             false => Restart::Comparing(Comparison {
                 has_keys,
                 is_from_log: stored.is_from_log,
+                snapshot_end: stored.snapshot_end,
                 complete_since: None,
                 yielding: None,
             }),
@@ -105,7 +108,7 @@ impl Machine {
             return self.is_outdated();
         };
         // Keys without an offset are more than nothing.
-        offset > self.data_offset().max(comparison.has_keys.into())
+        offset > comparison.snapshot_end.max(comparison.has_keys.into())
     }
 
     /// True if `key` is a replica whose offset this primary needs.

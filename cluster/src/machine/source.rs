@@ -5,6 +5,7 @@
 //! - It keeps its data, and stands for election, if that node has lost data in a restart and has accepted no write since.
 
 use replication::history::Former;
+use replication::primary::ResyncRequest;
 use replication::restart::AofPosition;
 use replication::{ReplicationId, ReplicationOffset};
 
@@ -29,6 +30,8 @@ pub enum Identity {
 /// Data of a server, according to its INFO.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Content {
+    /// Its current history.
+    pub history: Option<ReplicationId>,
     /// Replication offset.
     pub offset: u64,
     /// It has keys.
@@ -59,6 +62,7 @@ impl Content {
         let adopted = field("aof_snapshot_position").and_then(AofPosition::parse);
         Some(Content {
             former: former().or(adopted.map(Former::from)),
+            history: field("master_replid").and_then(|id| ReplicationId::parse(id.as_bytes())),
             offset: field("master_repl_offset")?.parse().ok()?,
             has_keys: info
                 .lines()
@@ -84,6 +88,8 @@ pub struct Source {
     pub content: Option<Content>,
     /// Slots in which this replica has keys.
     pub own_slots: SlotSet,
+    /// The history that this replica has followed.
+    pub own_history: ReplicationId,
 }
 
 impl Machine {
@@ -142,7 +148,7 @@ impl Machine {
             .unwrap_or(0);
         self.data.is_group_empty =
             source.own_slots.is_empty() && source.content.is_some_and(|it| !it.has_keys);
-        if !content.is_some_and(|content| self.is_ahead_of(primary, content)) {
+        if !content.is_some_and(|content| self.is_ahead_of(primary, content, source.own_history)) {
             self.data.is_ahead = false;
             return Ok(());
         }
@@ -184,7 +190,7 @@ impl Machine {
     }
 
     /// True if the primary has lost data. FLUSHALL raises its offset, and so is never taken for that.
-    fn is_ahead_of(&self, primary: NodeKey, content: Content) -> bool {
+    fn is_ahead_of(&self, primary: NodeKey, content: Content, history: ReplicationId) -> bool {
         let data = &self.data;
         if content.is_written || !self.holds_data(primary) {
             return false;
@@ -192,7 +198,12 @@ impl Machine {
         if data.offset_beyond_primary > 0 && !self.settings.replica_no_failover {
             return true;
         }
-        if content.offset >= data.offset.max(UNKNOWN_OFFSET) {
+        // Expiries and heartbeats raise the primary's offset, too, so a replica of an earlier history looks where that one has ended.
+        let offset = ReplicationOffset(data.offset);
+        let is_beyond = |former| ResyncRequest { history, offset }.is_beyond(former);
+        let has_lost_part =
+            content.history != Some(history) && content.former.is_some_and(is_beyond);
+        if !has_lost_part && content.offset >= data.offset.max(UNKNOWN_OFFSET) {
             return false;
         }
         if !content.has_keys {
@@ -212,6 +223,7 @@ mod tests {
         let info = "# Persistence\r\nrdb_changes_since_last_save:0\r\nrdb_saves:0\r\naof_enabled:1\r\n\
                     master_repl_offset:47\r\n# Keyspace\r\ndb0:keys=1,expires=0\r\n";
         let content = Content {
+            history: None,
             offset: 47,
             has_keys: true,
             has_log: true,

@@ -25,7 +25,15 @@ impl Source {
 
     /// True for an AOF that has only a snapshot, which the server has never served.
     pub fn is_adopted_snapshot(self) -> bool {
-        matches!(self, Source::Aof(Label::Snapshot(_)))
+        self.adopted_end().is_some()
+    }
+
+    /// The end of such a snapshot.
+    pub fn adopted_end(self) -> Option<Former> {
+        match self {
+            Source::Aof(Label::Snapshot(end)) => Some(end),
+            Source::Aof(_) | Source::Other => None,
+        }
     }
 
     /// The position of the data, if it comes from an AOF that has one.
@@ -65,7 +73,7 @@ impl Contents {
 
     /// The data that a primary may lack after loading these contents. `snapshot_end` is the position that its snapshot has stored.
     pub fn gap(self, source: Source, snapshot_end: Option<Former>) -> Option<Gap> {
-        if let Source::Aof(Label::Snapshot(end)) = source {
+        if let Some(end) = source.adopted_end() {
             return self.gap(Source::Other, Some(end));
         }
         let has_data = self.has_keys || self.has_definitions;

@@ -3,6 +3,7 @@
 use cluster::machine::{Content, Identity, Source};
 use cluster::nodes::NodeId;
 use cluster::slots::SlotSet;
+use replication::ReplicationId;
 use replication::replica::{Answer, Answers};
 
 /// Describes the server to which the replica's connection `attempt` leads. The caller adds the slots of its own keys.
@@ -10,7 +11,12 @@ use replication::replica::{Answer, Answers};
 ///
 /// # Errors
 /// The server can't answer at present, so the replica has to try again.
-pub fn read_source(attempt: u64, answers: Answers, peer: Option<String>) -> Result<Source, String> {
+pub fn read_source(
+    attempt: u64,
+    answers: Answers,
+    own_history: ReplicationId,
+    peer: Option<String>,
+) -> Result<Source, String> {
     let identity = identity(answers.id)?;
     let content = unless_withheld(answers.info)?.and_then(|info| Content::parse(&info));
     if content.is_none() {
@@ -24,6 +30,7 @@ pub fn read_source(attempt: u64, answers: Answers, peer: Option<String>) -> Resu
         identity,
         content,
         own_slots: SlotSet::default(),
+        own_history,
     })
 }
 

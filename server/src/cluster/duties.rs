@@ -120,12 +120,14 @@ fn report_stored(context: &mut CoreContext, is_from_log: bool) {
         let replication = &core.context.process.replication;
         let source = replication.guard.source();
         let position = replication.stored_position();
+        let snapshot_end = source.adopted_end().or(replication.history().former());
         find_used_slots(&mut core.context, move |core, slots| {
             super::definitions::report(core);
             let stored = Box::new(Stored {
                 slots,
                 is_from_log: is_from_log && !source.is_adopted_snapshot(),
                 may_be_empty: contents.may_be_empty(source),
+                snapshot_end: snapshot_end.map_or(0, |snapshot| snapshot.end.0),
                 position,
                 is_of_primary: source.is_aof_of_primary(),
             });

@@ -16,9 +16,11 @@ pub(crate) fn check_source(
     attempt: u64,
     answers: Answers,
 ) -> Result<(), String> {
+    let own_history = context.process.replication.history().id();
     let mut source = Box::new(bus::read_source(
         attempt,
         answers,
+        own_history,
         primary_address(context),
     )?);
     find_used_slots(context, move |core, own_slots| {

@@ -4,6 +4,8 @@ import contextlib
 import itertools
 import shutil
 import signal
+import time
+from collections.abc import Iterator
 
 from cluster_nodes import DARTER, PATIENCE, until
 from common import A, PlainTest, await_figure
@@ -163,6 +165,41 @@ class WithVoters(PlainTest):
     def assert_value(self, value: str) -> None:
         self.cluster.settle()
         self.assertEqual(self.cluster.owner(0).ask("GET", self.key), value)
+
+    def save_expiring_keys(self, seconds: int) -> None:
+        """Their deletions take more bytes of the stream than the write that the snapshot lacks."""
+        self.write(self.primary, "old", 1)
+        for number in range(50):
+            self.primary.ask("SET", f"{self.key}{number}", "x", "EX", seconds)
+        self.primary.ask("SAVE")
+        self.write(self.primary, "new", 1)
+
+    def test_expiries_do_not_make_a_snapshot_newer(self) -> None:
+        for is_replica_late in (False, True):
+            with self.subTest(is_replica_late=is_replica_late):
+                [replica] = self.form(1, "--appendonly", "yes")
+                # The primary returns before anybody misses it.
+                for node in (*self.voters, replica):
+                    node.set("cluster-node-timeout", "60000")
+                self.save_expiring_keys(1)
+                self.primary.stop(signal.SIGKILL)
+                shutil.rmtree(self.primary.folder / "appendonlydir")
+                self.primary.options += ["--appendonly", "no"]
+                time.sleep(1)
+                with self.frozen(replica) if is_replica_late else contextlib.nullcontext():
+                    self.primary.start()
+                    if is_replica_late:
+                        until("the primary to serve", lambda: self.primary.fields("CLUSTER", "INFO")["cluster_state"] == "ok")
+                self.assert_value("new")
+                self.cluster.close()
+
+    @contextlib.contextmanager
+    def frozen(self, node: PlainNode) -> Iterator[None]:
+        node.process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            node.process.send_signal(signal.SIGCONT)
 
     def test_a_primary_that_stops_while_it_gives_way_is_not_trusted_later(self) -> None:
         for options in (["--appendonly", "no", "--save", "3600 1"], ["--appendonly", "yes"]):

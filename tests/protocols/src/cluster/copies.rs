@@ -2,6 +2,7 @@
 
 use cluster::machine::{Content, Event, Identity, Source};
 use cluster::nodes::{Endpoint, NodeId};
+use replication::ReplicationId;
 
 use super::failure::Failure;
 use super::fault::Fault;
@@ -81,6 +82,7 @@ impl World {
         let other = &self.servers[server];
         let (life, id) = (other.life, other.id().filter(|_| !self.mix.withholds_ids));
         let content = Content {
+            history: None,
             offset: other.data.offset(),
             has_keys: !other.data.is_empty(),
             has_log: false,
@@ -92,6 +94,7 @@ impl World {
             identity: id.map_or(Identity::Withheld, Identity::Node),
             content: Some(content).filter(|_| !self.fault.hides_content()),
             own_slots: self.servers[replica].data.slots(),
+            own_history: ReplicationId::NONE,
         };
         self.servers[replica].link = Link::Checking { server, life };
         match self.fault {

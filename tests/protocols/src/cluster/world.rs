@@ -301,6 +301,7 @@ impl World {
         let mut stored = Stored {
             slots: it.data.slots(),
             is_from_log: self.fault.trusts_stored(),
+            snapshot_end: it.replication(false).offset,
             ..Stored::default()
         };
         if self.fault.trusts_stored() && it.role == Role::Primary {
