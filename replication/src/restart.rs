@@ -185,6 +185,13 @@ impl Restart {
         }
     }
 
+    /// True if the data is that of the loaded snapshot, and a replica has newer data or may yet report some.
+    pub fn has_unserved_snapshot(&self) -> bool {
+        matches!(self.gap, Gap::After(_))
+            && !self.may_have_changed
+            && self.standing() != Standing::Open
+    }
+
     /// True if the caller has to look whether the first write has happened.
     pub fn may_have_changed(&self) -> bool {
         self.may_have_changed

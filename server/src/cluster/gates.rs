@@ -66,6 +66,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
             spread.add(command, args);
         }
     });
+    let may_write = candidate.has_any(Flags::WRITE);
     let core = &mut *candidate.core;
     let (Some(cluster), Some(bus)) = (&mut core.cluster, &core.context.process.cluster) else {
         return Ok(());
@@ -76,6 +77,14 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     }
     if kind == Kind::Sync && !cluster.view.may_be_copied {
         return Err(NOT_COMPARED.into());
+    }
+    if may_write && spread.first.is_none() && !cluster.view.may_be_copied {
+        core.context
+            .process
+            .replication
+            .guard
+            .lock()
+            .has_early_write = true;
     }
     if let Some(slot) = spread.first {
         let view = &cluster.view;

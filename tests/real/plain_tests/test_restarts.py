@@ -5,7 +5,7 @@ import itertools
 import shutil
 import signal
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from cluster_nodes import DARTER, PATIENCE, until
 from common import A, PlainTest, await_figure
@@ -201,26 +201,46 @@ class WithVoters(PlainTest):
         finally:
             node.process.send_signal(signal.SIGCONT)
 
-    def test_a_primary_that_stops_while_it_gives_way_is_not_trusted_later(self) -> None:
-        for options in (["--appendonly", "no", "--save", "3600 1"], ["--appendonly", "yes"]):
-            with self.subTest(options=options):
+    def restart_twice(self, replica: PlainNode, before_stop: Callable[[], object]) -> None:
+        """All nodes die, and the primary loses its AOF. It and its replica run for a while without the voters, and then with them."""
+        for node in (*self.voters, replica, self.primary):
+            node.stop(signal.SIGKILL)
+        shutil.rmtree(self.primary.folder / "appendonlydir")
+        for node in (replica, self.primary):
+            node.start()
+            node.await_ready()
+        before_stop()
+        for node in (self.primary, replica):
+            node.stop(signal.SIGTERM)
+        for node in (*self.voters, replica, self.primary):
+            node.start()
+
+    def await_giving_way(self) -> None:
+        until("the primary to give way", lambda: "is asked to take over" in self.primary.log.read_text())
+
+    def test_a_primary_that_stops_before_it_has_served_is_not_trusted_later(self) -> None:
+        files = (["--appendonly", "no", "--save", "3600 1"], ["--appendonly", "yes"])
+        for options, stops_at_once in itertools.product(files, [False, True]):
+            with self.subTest(options=options, stops_at_once=stops_at_once):
                 [replica] = self.form(1, "--appendonly", "yes")
                 self.write(self.primary, "old", 1)
                 self.primary.ask("SAVE")
                 self.write(self.primary, "new", 1)
-                for node in (*self.voters, replica, self.primary):
-                    node.stop(signal.SIGKILL)
-                shutil.rmtree(self.primary.folder / "appendonlydir")
                 self.primary.options += options
-                replica.start()
-                self.primary.start()
-                until("the primary to give way", lambda: "is asked to take over" in self.primary.log.read_text())
-                for node in (self.primary, replica):
-                    node.stop(signal.SIGTERM)
-                for node in (*self.voters, replica, self.primary):
-                    node.start()
+                self.restart_twice(replica, (lambda: None) if stops_at_once else self.await_giving_way)
                 self.assert_value("new")
                 self.cluster.close()
+
+    def test_a_function_that_is_loaded_right_after_a_start_is_saved(self) -> None:
+        self.form(0, "--save", "3600 1")
+        self.primary.stop(signal.SIGTERM)
+        self.primary.start()
+        self.primary.await_ready()
+        self.primary.ask("FUNCTION", "LOAD", "#!lua name=early\nredis.register_function('one', function() return 1 end)")
+        self.primary.stop(signal.SIGTERM)
+        self.primary.start()
+        self.cluster.settle()
+        self.assertEqual(self.primary.ask("FCALL", "one", 0), 1)
 
     def test_discarded_writes_of_a_former_primary_do_not_beat_those_of_its_successor(self) -> None:
         successor, witness = self.form(2, "--appendonly", "yes")

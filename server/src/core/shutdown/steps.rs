@@ -162,14 +162,14 @@ fn awaits_flush(core: &mut ServerCore, attempt: Attempt) -> bool {
 
 /// True if a save would only store the loaded data under a later history, which the next start would take for newer than the
 /// data of a restarted replica.
-fn has_outdated_snapshot(core: &ServerCore) -> bool {
-    let state = &core.context.process.replication;
-    let is_yielding = core
-        .cluster
-        .as_ref()
-        .is_some_and(|cluster| cluster.view.is_yielding);
-    !state.following.is_replica()
-        && (is_yielding || state.guard.lock().stage.outdated_snapshot().is_some())
+fn has_unserved_snapshot(core: &ServerCore) -> bool {
+    let replication = &core.context.process.replication;
+    let is_primary = !replication.following.is_replica();
+    let state = replication.guard.lock();
+    let is_unserved_node = core.cluster.as_ref().is_some_and(|cluster| {
+        cluster.view.is_yielding || !cluster.view.may_be_copied && !state.has_early_write
+    });
+    is_primary && (is_unserved_node || state.stage.has_unserved_snapshot())
 }
 
 fn wants_last_snapshot(core: &ServerCore, options: ShutdownOptions) -> bool {
@@ -177,7 +177,7 @@ fn wants_last_snapshot(core: &ServerCore, options: ShutdownOptions) -> bool {
         SaveOnSignal::Save => true,
         SaveOnSignal::Nosave => false,
         SaveOnSignal::Default => {
-            !core.context.settings.snapshot.save.0.is_empty() && !has_outdated_snapshot(core)
+            !core.context.settings.snapshot.save.0.is_empty() && !has_unserved_snapshot(core)
         }
     };
     // A Sentinel may share its directory with a server, whose file it must not replace.

@@ -29,6 +29,8 @@ pub struct State {
     pub source: Source,
     /// Number of changes that the cores had counted before this primary served clients.
     pub first_changes: u64,
+    /// True if a cluster node has admitted a write, such as FUNCTION LOAD, before it had compared its data with that of its replicas.
+    pub has_early_write: bool,
     /// Passed to core 0, which continues it.
     pub inquiry: Option<Inquiry>,
     /// Number of replicas that the Sentinels consider up.
@@ -63,6 +65,15 @@ impl Stage {
         }
     }
 
+    /// See [`Restart::has_unserved_snapshot`].
+    pub fn has_unserved_snapshot(&self) -> bool {
+        match self {
+            Stage::Starting => true,
+            Stage::Restarted(restart) => restart.has_unserved_snapshot(),
+            Stage::Trusted => false,
+        }
+    }
+
     /// See [`Restart::outdated_snapshot`].
     pub fn outdated_snapshot(&self) -> Option<Former> {
         match self {
@@ -82,6 +93,7 @@ impl Guard {
             stage: Stage::Starting,
             source: Source::Other,
             first_changes: 0,
+            has_early_write: false,
             expected: inquiry.expected_replicas(),
             is_primary_failing: inquiry.is_primary_failing(),
             inquiry: Some(inquiry),
