@@ -69,6 +69,8 @@ impl Content {
                 .any(|line| line.starts_with("db") && line.contains(":keys=")),
             has_log: !is_zero("aof_enabled"),
             is_written: match field("rdb_changes_since_start") {
+                // The position is shown only until the first write, whereas the count includes the commands that the AOF has replayed.
+                _ if adopted.is_some() => false,
                 Some(changes) => changes != "0" || !is_zero("master_loaded_own_aof"),
                 // Redis and earlier releases only have a count that each save resets.
                 None => !is_zero("rdb_changes_since_last_save") || !is_zero("rdb_saves"),

@@ -118,6 +118,7 @@ impl CoreCluster {
 fn report_stored(context: &mut CoreContext, is_from_log: bool) {
     count_data(context, move |core, contents| {
         let replication = &core.context.process.replication;
+        replication.guard.lock().first_changes = contents.changes;
         let source = replication.guard.source();
         let position = replication.stored_position();
         let snapshot_end = source.adopted_end().or(replication.history().former());

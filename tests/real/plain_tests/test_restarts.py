@@ -231,6 +231,16 @@ class WithVoters(PlainTest):
                 self.assert_value("new")
                 self.cluster.close()
 
+    def test_commands_in_the_aof_of_a_snapshot_are_no_later_writes(self) -> None:
+        for preamble in ("yes", "no"):
+            with self.subTest(preamble=preamble):
+                [replica] = self.form(1, "--appendonly", "yes")
+                self.save_expiring_keys(1)
+                self.primary.options += ["--aof-use-rdb-preamble", preamble]
+                self.restart_twice(replica, self.await_giving_way)
+                self.assert_value("new")
+                self.cluster.close()
+
     def test_a_function_that_is_loaded_right_after_a_start_is_saved(self) -> None:
         self.form(0, "--save", "3600 1")
         self.primary.stop(signal.SIGTERM)

@@ -28,6 +28,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     };
     let is_outdated = !restart_claims.is_empty();
     let source = state.guard.source();
+    let is_unchanged = report.sum.gauges.changes <= state.guard.lock().first_changes;
     let mut claimants = state.members.ahead();
     claimants.extend(restart_claims);
     let primary = state.primary();
@@ -67,7 +68,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     // Replicas of a cluster compare their own files with it, as they do with `master_replid2` after a start from the snapshot itself.
     if let Some(position) = source
         .aof_position()
-        .filter(|_| source.is_adopted_snapshot())
+        .filter(|_| source.is_adopted_snapshot() && is_unchanged)
     {
         text.line("aof_snapshot_position", position.to_string());
     }
