@@ -283,7 +283,9 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
     if !view.has_same_slots(&former) {
         node(&mut core.cluster).slots_changed_at = core.context.steady;
     }
-    if view.may_be_copied && !former.may_be_copied {
+    // A replica keeps the label until it gets that of its primary's stream.
+    let serves = |view: &View| view.may_be_copied && view.replica_of.is_none();
+    if serves(&view) && !serves(&former) {
         crate::replication::restart::labels::end_snapshot_label(&core.context);
     }
     if view.paused != former.paused {

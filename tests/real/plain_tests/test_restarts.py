@@ -241,6 +241,17 @@ class WithVoters(PlainTest):
                 self.assert_value("new")
                 self.cluster.close()
 
+    def test_a_replica_keeps_the_position_of_a_snapshot_that_becomes_its_aof(self) -> None:
+        [replica] = self.form(1, "--appendonly", "yes")
+        self.write(self.primary, "old", 1)
+        self.primary.ask("SAVE")
+        self.write(self.primary, "new", 1)
+        replica.ask("SAVE")
+        replica.stop(signal.SIGKILL)
+        shutil.rmtree(replica.folder / "appendonlydir")
+        self.restart_twice(replica, self.await_giving_way)
+        self.assert_value("new")
+
     def test_a_function_that_is_loaded_right_after_a_start_is_saved(self) -> None:
         self.form(0, "--save", "3600 1")
         self.primary.stop(signal.SIGTERM)
