@@ -39,7 +39,9 @@ pub(super) struct Data {
     pub(super) is_ahead: bool,
     /// Position of the files that this node has loaded, until a primary sends other data.
     pub(super) stored: Option<StoredPosition>,
-    /// The offset of that position if it is beyond the snapshot that the primary has loaded, and otherwise 0. After a start from
+    /// This node has turned to another primary since its start.
+    pub(super) has_changed_primary: bool,
+    /// The offset of `stored` if it is beyond the snapshot that the primary has loaded, and otherwise 0. After a start from
     /// an AOF, `offset` is 0 instead: a primary that has done the same counts from 0, so a stale replica would look newer.
     pub(super) offset_beyond_primary: u64,
 }
@@ -188,7 +190,9 @@ impl Machine {
         self.probation = None;
         let group = self.table[primary].group;
         let stays = group == self.me().group && !self.me().is_primary();
+        let is_new_primary = self.me().primary() != Some(primary);
         let data = &mut self.data;
+        data.has_changed_primary |= is_new_primary;
         data.is_of_group &= stays;
         data.has_keys &= stays;
         (data.is_synced, data.goal, data.synced_with) = (false, None, None);

@@ -184,11 +184,14 @@ impl Machine {
         if !stored.position.is_beyond(former) {
             return None;
         }
-        if stored.is_of_primary {
-            // Discarded writes must not outrank a replica that has those of this node's successor.
-            return Some(former.end.0 + 1);
-        }
-        Some(stored.position.offset.0)
+        // Writes that a failover has discarded must not outrank those of the successor, which take more than two bytes.
+        let has_missed_failover =
+            self.data.has_changed_primary && stored.position.history == former.id;
+        Some(match (stored.is_of_primary, has_missed_failover) {
+            (true, _) => former.end.0 + 2,
+            (false, true) => former.end.0 + 1,
+            (false, false) => stored.position.offset.0,
+        })
     }
 
     /// True if the primary has lost data. FLUSHALL raises its offset, and so is never taken for that.

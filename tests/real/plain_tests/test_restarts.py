@@ -281,3 +281,23 @@ class WithVoters(PlainTest):
         self.primary.start()
         successor.start()
         self.assert_value("new")
+
+    def test_a_former_primary_beats_a_replica_that_had_left_before_the_failover(self) -> None:
+        successor, stale = self.form(2, "--appendonly", "yes")
+        self.write(self.primary, "old", 2)
+        successor.ask("SAVE")
+        self.write(self.primary, "middle", 2)
+        stale.stop(signal.SIGKILL)
+        self.write(self.primary, "new", 1)
+        self.primary.stop(signal.SIGKILL)
+        until("a failover", lambda: successor.primary_port() is None and successor.fields("CLUSTER", "INFO")["cluster_state"] == "ok")
+        for node in (successor, *self.voters):
+            node.stop(signal.SIGKILL)
+        shutil.rmtree(successor.folder / "appendonlydir")
+        for node in (successor, self.primary, stale):
+            node.start()
+        for node in (self.primary, stale):
+            until(f"{node} to compare its data", lambda node=node: "with less data than this replica has" in node.log.read_text())
+        for node in self.voters:
+            node.start()
+        self.assert_value("new")
