@@ -150,9 +150,10 @@ impl Machine {
     fn election_due(&self, not_before: SteadyMillis) -> Option<SteadyMillis> {
         let (primary, failed) = self.failed_primary()?;
         let node = &self.table[primary];
-        // It has returned meanwhile, and this replica lacks a part of its data.
-        let is_ahead =
-            node.contact.received_at > Some(failed) && node.offset.0 > self.data_offset();
+        // It has returned meanwhile, and this replica lacks a part of its data. A comparison of their histories counts for more.
+        let is_ahead = node.contact.received_at > Some(failed)
+            && node.offset.0 > self.data_offset()
+            && !self.data.is_ahead;
         let is_allowed = !self.settings.replica_no_failover
             && self.now.steady >= self.service.abstains_until
             && self

@@ -102,6 +102,14 @@ impl Machine {
         matches!(self.restart, Restart::Comparing(it) if it.yielding.is_some())
     }
 
+    /// The offset of the loaded snapshot, while this primary compares it with those of its replicas.
+    pub(super) fn compared_offset(&self) -> Option<u64> {
+        match self.restart {
+            Restart::Comparing(comparison) => Some(comparison.snapshot_end),
+            Restart::Loading | Restart::Done => None,
+        }
+    }
+
     /// True if this primary has restarted with less data than a replica with this offset has.
     pub(super) fn yields_to(&self, offset: u64) -> bool {
         let Restart::Comparing(comparison) = self.restart else {

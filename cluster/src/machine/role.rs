@@ -136,7 +136,7 @@ impl Machine {
         let is_compared =
             data.is_ahead || primary.is_some_and(|key| self.table[key].contact.is_starting);
         match self.me().role {
-            Role::Primary => data.offset,
+            Role::Primary => self.compared_offset().unwrap_or(data.offset),
             Role::Replica { .. } if is_compared && data.offset_beyond_primary > 0 => {
                 data.offset_beyond_primary
             }
