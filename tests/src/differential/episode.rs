@@ -207,10 +207,23 @@ fn settings(random: &mut Random) -> Vec<(&'static str, String)> {
         true => values[0].to_owned(),
         false => values[random.below(values.len() as u64) as usize].to_owned(),
     };
-    choices
+    let mut settings: Vec<(&str, String)> = choices
         .iter()
         .map(|(name, values)| (*name, pick(values)))
-        .collect()
+        .collect();
+    limit_listpacks_to_intsets(&mut settings);
+    settings
+}
+
+/// Otherwise Redis's SUNIONSTORE chooses between a listpack and a table by the random order in which it meets the integers.
+fn limit_listpacks_to_intsets(settings: &mut [(&str, String)]) {
+    let [intset, listpack] = ["set-max-intset-entries", "set-max-listpack-entries"].map(|wanted| {
+        let at = settings.iter().position(|(name, _)| *name == wanted);
+        at.expect("it is among the choices")
+    });
+    let number = |at: usize| settings[at].1.parse::<u64>().expect("it is a number");
+    let least = number(intset).min(number(listpack));
+    settings[listpack].1 = least.to_string();
 }
 
 fn is_beyond_32_bits(word: &[u8]) -> bool {
