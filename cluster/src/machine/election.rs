@@ -89,6 +89,14 @@ impl Machine {
     pub(super) fn step_election(&mut self) {
         let now = self.now.steady;
         match self.election {
+            // The wait for better candidates counts from the return of the voters. Otherwise the first attempt after it would win.
+            Election::Idle { not_before }
+                if self.failed_primary().is_some() && !self.has_links_to_majority() =>
+            {
+                self.election = Election::Idle {
+                    not_before: not_before.max(now),
+                };
+            }
             Election::Idle { not_before } => {
                 if let Some(due) = self.election_due(not_before)
                     && now >= due
@@ -123,6 +131,15 @@ impl Machine {
             }
             _ => {}
         }
+    }
+
+    /// True if a request for votes would reach enough primaries.
+    fn has_links_to_majority(&self) -> bool {
+        let linked = self
+            .owners
+            .iter()
+            .filter(|(key, _)| self.link_to(*key).is_some());
+        linked.count() >= self.majority()
     }
 
     /// True if a node of another group has used this epoch or a greater one. Against a replica of the same primary a new epoch
