@@ -45,6 +45,12 @@ pub struct Content {
 }
 
 impl Content {
+    /// True if data at this position has writes from after the point where this server's history begins, but not from this server.
+    fn lacks(self, position: ResyncRequest) -> bool {
+        self.history != Some(position.history)
+            && self.former.is_some_and(|former| position.is_beyond(former))
+    }
+
     /// Reads the reply to INFO. None if it has no offset.
     pub fn parse(info: &str) -> Option<Content> {
         let field = |name: &str| {
@@ -181,7 +187,7 @@ impl Machine {
     fn stored_beyond(&self, content: Content) -> Option<u64> {
         let former = content.former.filter(|_| !content.is_written)?;
         let stored = self.data.stored?;
-        if !stored.position.is_beyond(former) {
+        if !content.lacks(stored.position) {
             return None;
         }
         // Writes that a failover has discarded must not outrank those of the successor, which take more than two bytes.
@@ -205,9 +211,7 @@ impl Machine {
         }
         // Expiries and heartbeats raise the primary's offset, too, so a replica of an earlier history looks where that one has ended.
         let offset = ReplicationOffset(data.offset);
-        let is_beyond = |former| ResyncRequest { history, offset }.is_beyond(former);
-        let has_lost_part =
-            content.history != Some(history) && content.former.is_some_and(is_beyond);
+        let has_lost_part = content.lacks(ResyncRequest { history, offset });
         if !has_lost_part && content.offset >= data.offset.max(UNKNOWN_OFFSET) {
             return false;
         }

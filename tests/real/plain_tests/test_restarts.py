@@ -118,6 +118,20 @@ class NewerReplica(PlainTest):
     def test_a_replica_with_a_newer_snapshot_takes_over(self) -> None:
         self.try_all_orders(replica_has_aof=False)
 
+    def test_a_replica_that_has_only_heartbeats_of_its_primary_does_not_take_over(self) -> None:
+        for replica_has_aof in (False, True):
+            with self.subTest(replica_has_aof=replica_has_aof):
+                self.form(replica_has_aof)
+                self.primary.set("save", "3600 1")
+                self.restart_with(self.primary, "--repl-ping-replica-period", "1")
+                for _ in range(2):
+                    before = self.primary.figure("master_repl_offset")
+                    until("a heartbeat", lambda before=before: self.replica.figure("master_repl_offset") > before)
+                    self.replica.set("save", "3600 1")
+                    self.restart_with(self.replica)
+                    self.assertEqual(self.replica.primary_port(), self.primary.port)
+                self.cluster.close()
+
     def test_a_higher_offset_of_an_unrelated_history_does_not_count(self) -> None:
         self.form(replica_has_aof=True)
         self.write("stale" * 1000)
