@@ -185,11 +185,11 @@ impl Restart {
         }
     }
 
-    /// True if the data is that of the loaded snapshot, and a replica has newer data or may yet report some.
+    /// True if the data is that of the loaded snapshot, and a replica has newer data or may yet report some. Heartbeats take a replica
+    /// that was admitted beyond that snapshot, so without a new one it would look newer.
     pub fn has_unserved_snapshot(&self) -> bool {
-        matches!(self.gap, Gap::After(_))
-            && !self.may_have_changed
-            && self.standing() != Standing::Open
+        let is_followed = !self.met.is_empty() && self.claims.is_empty();
+        matches!(self.gap, Gap::After(_)) && !self.may_have_changed && !is_followed
     }
 
     /// True if the caller has to look whether the first write has happened.
@@ -367,6 +367,23 @@ mod tests {
             let admits = restart.admits((String::new(), 1), Holding::Keys, request, now);
             assert_eq!(admits, is_admitted, "{history}");
         }
+    }
+
+    #[test]
+    fn a_snapshot_is_unserved_until_a_replica_or_a_writer_is_admitted() {
+        let (id, end) = (ReplicationId::NONE, ReplicationOffset(50));
+        let mut restart = Restart::new(Gap::After(Former { id, end }), SteadyMillis(0));
+        assert!(restart.has_unserved_snapshot());
+        assert_eq!(standing(&mut restart, 2, REUNION), Standing::Open);
+        assert!(restart.has_unserved_snapshot());
+        let mut written = restart.clone();
+        written.expect_write();
+        assert!(!written.has_unserved_snapshot());
+        assert!(ask(&mut restart, 1, Holding::Keys, 50, REUNION));
+        assert!(!restart.has_unserved_snapshot());
+        assert!(!ask(&mut restart, 2, Holding::Keys, 51, REUNION));
+        assert!(restart.has_unserved_snapshot());
+        assert!(!empty().has_unserved_snapshot());
     }
 
     #[test]

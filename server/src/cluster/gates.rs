@@ -3,6 +3,7 @@
 use super::core_state::node;
 use super::open_slots::find_presence;
 use crate::core::ServerCore;
+use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::{Connection, Hold};
 use bus::settings::{endpoint_kind, service};
@@ -66,7 +67,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
             spread.add(command, args);
         }
     });
-    let may_write = candidate.has_any(Flags::WRITE);
+    let may_write = candidate.has_any(WRITES);
     let core = &mut *candidate.core;
     let (Some(cluster), Some(bus)) = (&mut core.cluster, &core.context.process.cluster) else {
         return Ok(());

@@ -266,16 +266,23 @@ class WithVoters(PlainTest):
         self.restart_twice(replica, self.await_giving_way)
         self.assert_value("new")
 
-    def test_a_function_that_is_loaded_right_after_a_start_is_saved(self) -> None:
-        self.form(0, "--save", "3600 1")
+    def restart_around(self, *words: object) -> None:
+        """Restarts the primary, sends it a command at once, and restarts it again."""
         self.primary.stop(signal.SIGTERM)
         self.primary.start()
         self.primary.await_ready()
-        self.primary.ask("FUNCTION", "LOAD", "#!lua name=early\nredis.register_function('one', function() return 1 end)")
+        self.primary.ask(*words)
         self.primary.stop(signal.SIGTERM)
         self.primary.start()
         self.cluster.settle()
+
+    def test_writes_without_keys_right_after_a_start_are_saved(self) -> None:
+        self.form(0, "--save", "3600 1")
+        self.primary.ask("SET", self.key, "old")
+        self.restart_around("FUNCTION", "LOAD", "#!lua name=early\nredis.register_function('one', function() return 1 end)")
         self.assertEqual(self.primary.ask("FCALL", "one", 0), 1)
+        self.restart_around("EVAL", "return redis.call('FLUSHDB')", 0)
+        self.assertEqual(self.primary.ask("DBSIZE"), 0)
 
     def test_discarded_writes_of_a_former_primary_do_not_beat_those_of_its_successor(self) -> None:
         successor, witness = self.form(2, "--appendonly", "yes")

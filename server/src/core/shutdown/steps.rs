@@ -165,11 +165,15 @@ fn awaits_flush(core: &mut ServerCore, attempt: Attempt) -> bool {
 fn has_unserved_snapshot(core: &ServerCore) -> bool {
     let replication = &core.context.process.replication;
     let is_primary = !replication.following.is_replica();
+    let file = core.context.settings.snapshot.dbfilename.as_path();
     let state = replication.guard.lock();
     let is_unserved_node = core.cluster.as_ref().is_some_and(|cluster| {
         cluster.view.is_yielding || !cluster.view.may_be_copied && !state.has_early_write
     });
-    is_primary && (is_unserved_node || state.stage.has_unserved_snapshot())
+    let is_unserved = is_unserved_node || state.stage.has_unserved_snapshot();
+    drop(state);
+    // The file may have been removed, or `dir` changed.
+    is_primary && is_unserved && file.is_file()
 }
 
 fn wants_last_snapshot(core: &ServerCore, options: ShutdownOptions) -> bool {
