@@ -229,7 +229,10 @@ class Run(contextlib.ExitStack):
         self.story.append(f"status {status}: {self.log.read_text()}")
         self.test.assertIn(status, (0, 1, 3, 4) if is_early else (0, 1, 3), self)
         if status == 1 and not self.denied:
-            self.test.assertRegex(self.log.read_text(), "--replace|import-mode was turned off|evict|can't connect", self)
+            reasons = ["--replace", "import-mode was turned off", "evict", "can't connect"]
+            # A tool that starts after a failover may have the address of a replica.
+            reasons += ["name its primary"] * any(event.startswith("failover") for event in self.story)
+            self.test.assertRegex(self.log.read_text(), "|".join(reasons), self)
         if status in (1, 4) or is_overtaken or is_early and "only if the writers were stopped" in self.log.read_text():
             self.start_tool("--replace", "--once")
             status = self.tool.wait(PATIENCE)
