@@ -82,6 +82,10 @@ impl Release {
         while at < args.len() {
             let has_more = at + 1 < args.len();
             if has_more && args.is(at, "ids") {
+                // Unlike XACKDEL, Redis reads this number with 32 bits.
+                if integer(args.at(at + 1)).is_ok_and(|number| i32::try_from(number).is_err()) {
+                    return Err(NOT_POSITIVE);
+                }
                 at += 1 + words
                     .insert(counted(args, at + 1, NOT_POSITIVE, TOO_FEW)?)
                     .len();
