@@ -87,8 +87,12 @@ impl Machine {
         match self.table[sender].contact.accepted {
             // A node that connects again has lost its former link.
             Some(before) => self.close_link(before),
-            // A PING from here would overtake the reply that completes the sender's handshake, so it waits for the tick.
-            None => self.table[sender].contact.may_miss_our_link = true,
+            None => {
+                self.table[sender].contact.may_miss_our_link = true;
+                if self.table[sender].contact.asked.is_none() {
+                    self.ping(sender);
+                }
+            }
         }
         self.table[sender].contact.accepted = Some(id);
     }

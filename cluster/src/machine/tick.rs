@@ -111,6 +111,8 @@ impl Machine {
         let is_unknown_there =
             node.contact.meets_left > 0 && age(node.added) > self.settings.handshake_timeout();
         let is_old = |alive| age(alive) > self.settings.ping_age();
+        // The PING at its connection may have overtaken the reply that completes its handshake.
+        let is_unlinked_redis = node.contact.may_miss_our_link && node.contact.delays_elections;
         // Only an answer ends a failure; the node's own PINGs don't.
         let awaits_answer = match node.health {
             Health::Reachable => false,
@@ -127,7 +129,7 @@ impl Machine {
             || self.awaits_source(key))
             && node.contact.pinged.is_none_or(|at| age(at) >= REPETITION);
         is_unknown_there
-            || node.contact.may_miss_our_link
+            || is_unlinked_redis
             || awaits_answer
             || has_question
             || repeats_question

@@ -81,8 +81,8 @@ pub struct Contact {
     pub tried: Option<SteadyMillis>,
     /// MEETs that are sent at most until the node shows with a PING that it knows this one.
     pub meets_left: u8,
-    /// It has newly connected, and is due a PING. Redis recognises a link that it has accepted from a stranger only by the next
-    /// message on it.
+    /// It has newly connected, and no tick has sent it a PING since. Redis recognises a link that it has accepted from a stranger
+    /// only by the next message on it.
     pub may_miss_our_link: bool,
     /// Its search indexes and libraries. None while it loads its data, and if it is no Darter with versions.
     pub definitions: Option<crate::definitions::Summary>,
