@@ -1,16 +1,17 @@
 //! Compares the values of two payloads, which different servers may have encoded in different ways.
 
-use super::format::Version;
+use super::format::{ValueType, Version};
 use super::payload::{Check, decode, dump, verify};
+use super::values::module_type;
 use engine::ordered::ColdSort;
 use engine::series::rule::{OpenBucket, Rule};
 use engine::time::UnixMillis;
-use engine::value::ValueRef;
 use engine::value::collection::Variant;
 use engine::value::series::Series;
 use engine::value::stream::Stream;
 use engine::value::stream::group::Group;
 use engine::value::stream::producers::Producers;
+use engine::value::{Type, ValueRef};
 use std::ops::Bound;
 
 /// Milliseconds by which the times of deliveries may differ. A copy in pieces computes them from idle times, which are
@@ -36,6 +37,20 @@ pub fn are_equal(one: &[u8], other: &[u8], now: UnixMillis) -> bool {
             .iter()
             .zip(delivery_times(other))
             .all(|(one, other)| one.0.abs_diff(other.0) <= TIME_TOLERANCE)
+}
+
+/// True for two t-digests that have joined their centroids differently. Even if they [are equal](are_equal) now, their estimates may
+/// drift apart after further additions. Only Darter keeps this state through DUMP and RESTORE.
+pub fn differ_in_joins(one: &[u8], other: &[u8]) -> bool {
+    // Servers may compress their payloads, or give them different versions.
+    let uniform = |payload: &[u8]| {
+        let value = payload.strip_prefix(&[ValueType::Module.code()])?;
+        if module_type(value) != Some(Type::TDigest) {
+            return None;
+        }
+        Some(dump(decode(payload).ok()?.as_ref(), Version::NEWEST, false))
+    };
+    uniform(one) != uniform(other)
 }
 
 /// The times from which the pending entries of a stream count as idle. Workers take over jobs by them.

@@ -313,6 +313,19 @@ class Verdicts(NewerTest):
             missing -= {*successes(node)}
         self.assertEqual(missing, set())
 
+    def test_digests_with_the_same_centroids_differ_in_what_they_have_joined(self) -> None:
+        source, target = self.cluster.server(DARTER), self.cluster.server(DARTER)
+        for node, values, merged in ((source, (7, 9), "digest"), (target, (7, 9, 7, 9), "other")):
+            node.ask("TDIGEST.CREATE", merged)
+            node.ask("TDIGEST.ADD", merged, *values)
+            node.ask("TDIGEST.MERGE", "digest", 1, merged)
+            node.ask("DEL", "other")
+        self.assertEqual(source.ask("DEBUG", "DIGEST"), target.ask("DEBUG", "DIGEST"))
+        words = ("import", source.address, "--to", target.address)
+        self.assertNotEqual(tool(*words, "--verify")[0], 0)
+        self.assertEqual(tool(*words, "--replace", "--once")[0], 0)
+        self.assertEqual(tool(*words, "--verify")[0], 0)
+
     def test_no_verdict_is_false(self) -> None:
         statuses = collections.Counter()
         for seed in range(FIRST_SEED, FIRST_SEED + RUNS):

@@ -10,7 +10,7 @@ use crate::live::side::Side;
 use crate::live::{Key, Result, Trouble};
 use crate::reach::reply::integer;
 use engine::time::UnixMillis;
-use persistence::rdb::comparison::{are_equal, has_expired};
+use persistence::rdb::comparison::{are_equal, differ_in_joins, has_expired};
 use runtime::clock::unix_now;
 
 /// The difference in milliseconds up to which expiries count as equal, if the source tells only the time that is left.
@@ -120,6 +120,7 @@ impl Comparison<'_> {
         let originals = dump::receive(self.source, batch)?;
         let copies = dump::receive(self.target, batch)?;
         let until = horizon();
+        let are_darters = self.source.features.is_darter && self.target.features.is_darter;
         let mut verdicts = Vec::new();
         for ((original, copy), key) in originals.iter().zip(&copies).zip(&batch.keys) {
             self.notes.add(key, original);
@@ -128,7 +129,8 @@ impl Comparison<'_> {
             verdicts.push(match (original, copy) {
                 (Dump::Value(one), Dump::Value(other))
                     if self.is_same_time(one.expiry, other.expiry)
-                        && are_equal(&one.payload, &other.payload, until) =>
+                        && are_equal(&one.payload, &other.payload, until)
+                        && !(are_darters && differ_in_joins(&one.payload, &other.payload)) =>
                 {
                     Some(true)
                 }

@@ -81,6 +81,8 @@ enum Routing {
 pub(crate) struct Features {
     /// True if any server is one.
     pub(crate) is_dragonfly: bool,
+    /// True if all servers are one.
+    pub(crate) is_darter: bool,
     /// True if it has PEXPIRETIME. Otherwise expiries are only known to within the delay of a reply.
     pub(crate) has_exact_expiries: bool,
     /// True if it has HPEXPIRETIME.
@@ -205,11 +207,12 @@ impl Side {
         self.check_layout()?;
         // A copy should not make all keys look used. Servers before 7.2 refuse this.
         self.prefer(&["CLIENT", "NO-TOUCH", "ON"])?;
-        let mut is_dragonfly = false;
+        let (mut is_dragonfly, mut is_darter) = (false, true);
         let mut expiring_nodes = 0;
         for node in self.nodes() {
             let info = self.info(node, "server")?.unwrap_or_default();
             is_dragonfly |= field(&info, "dragonfly_version").is_some();
+            is_darter &= field(&info, "darter_version").is_some();
             if may_expire_fields(&info) {
                 expiring_nodes += 1;
             }
@@ -218,6 +221,7 @@ impl Side {
         let is_mixed = self.is_cluster() && (1..self.nodes.len()).contains(&expiring_nodes);
         self.features = Features {
             is_dragonfly,
+            is_darter,
             has_exact_expiries: self.offers(&[b"PEXPIRETIME", b"darter"])?,
             has_field_expiries: !is_mixed
                 && self.offers(&[b"HPEXPIRETIME", b"darter", b"FIELDS", b"1", b"field"])?,
