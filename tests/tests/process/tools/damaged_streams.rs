@@ -52,12 +52,15 @@ fn damaged_stream(kind: u64, random: &mut Random) -> (Vec<u8>, Vec<u8>) {
         let mut places = (0..commands.len()).filter(|at| commands[*at].eq_ignore_ascii_case(name));
         places.nth(skipped).expect("there are three transactions")
     };
+    let last_exec = commands.iter().rposition(|command| command == "EXEC");
+    let last_exec = last_exec.expect("there are three transactions");
     let mut choose =
         |choices: &[&'static str]| choices[random.below(choices.len() as u64) as usize];
     match kind {
         0 => drop(parts.remove(place_of("MULTI"))),
         1 => drop(parts.remove(place_of("EXEC"))),
-        2 => parts.insert(any, stream("MULTI")),
+        // After the last transaction it would only begin another one.
+        2 => parts.insert(any.min(last_exec), stream("MULTI")),
         3 => parts.insert(any, stream("EXEC")),
         4 => parts.insert(
             any,
