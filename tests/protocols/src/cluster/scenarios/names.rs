@@ -83,7 +83,8 @@ impl World {
 #[test]
 fn nodes_find_each_other_at_new_and_exchanged_addresses_despite_old_answers() {
     let script: Script = |world| {
-        let (network, spare) = [(0, 0), (0, 9), (1, 0), (1, 0)][world.dice.below(4) as usize];
+        // The network 1 is that of replaced nodes.
+        let (network, spare) = [(0, 0), (0, 9), (2, 0), (2, 0)][world.dice.below(4) as usize];
         // A restart ends the promises of a calm run.
         world.mix.is_calm = false;
         world.await_replicas()?;
