@@ -191,7 +191,12 @@ impl Owner<'_> {
             let address = Address::of_node(target, self.tls);
             Some(Refusal::Elsewhere(Redirection { address, asks }))
         };
-        redirection().unwrap_or_else(|| Refusal::Later(error.line().to_owned()))
+        // A write within MULTI meets the gates of the main port before [`Owner::obstacle`] is asked.
+        let refusal = match self.view {
+            Some(_) => redirection(),
+            None => self.as_replica(),
+        };
+        refusal.unwrap_or_else(|| Refusal::Later(error.line().to_owned()))
     }
 
     #[inline]

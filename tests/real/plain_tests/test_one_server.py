@@ -292,6 +292,10 @@ class InGroup(OneServer, PlainTest):
         self.servers.replicate(self.front)
         self.compare_with_redis(contextlib.nullcontext())
 
+    def test_a_replica_of_a_replica_finds_the_primary_by_a_transaction(self) -> None:
+        client = self.connect(self.servers.replicate(self.front))
+        self.assertEqual(client("MULTI", f"SET {A} 1", "EXEC"), ["OK"])
+
     def test_a_former_primary_invalidates_the_keys_of_a_silent_client(self) -> None:
         clients = [self.connect(self.front) for _ in range(2)]
         for client, mode in zip(clients, ("", "BCAST"), strict=True):
