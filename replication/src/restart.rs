@@ -185,8 +185,8 @@ impl Restart {
         }
     }
 
-    /// True if the data is that of the loaded snapshot, and a replica has newer data or may yet report some. Heartbeats take a replica
-    /// that was admitted beyond that snapshot, so without a new one it would look newer.
+    /// True if the data is that of the loaded snapshot, and a replica has newer data or may yet report some. False once a replica
+    /// follows this primary: heartbeats raise its offset, so at the next start it would look newer than the loaded snapshot.
     pub fn has_unserved_snapshot(&self) -> bool {
         let is_followed = !self.met.is_empty() && self.claims.is_empty();
         matches!(self.gap, Gap::After(_)) && !self.may_have_changed && !is_followed

@@ -89,7 +89,8 @@ impl Machine {
     pub(super) fn step_election(&mut self) {
         let now = self.now.steady;
         match self.election {
-            // The wait for better candidates counts from the return of the voters. Otherwise the first attempt after it would win.
+            // The delay that lets replicas with more data go first starts only when the voters are reachable. Otherwise whichever
+            // replica asks first after their return would win.
             Election::Idle { not_before }
                 if self.failed_primary().is_some() && !self.has_links_to_majority() =>
             {
@@ -167,7 +168,8 @@ impl Machine {
     fn election_due(&self, not_before: SteadyMillis) -> Option<SteadyMillis> {
         let (primary, failed) = self.failed_primary()?;
         let node = &self.table[primary];
-        // It has returned meanwhile, and this replica lacks a part of its data. A comparison of their histories counts for more.
+        // The primary has returned with a higher offset, so this replica lacks data. That does not hold if the replica has found that
+        // the primary lost data, as expiries raise its offset, too.
         let is_ahead = node.contact.received_at > Some(failed)
             && node.offset.0 > self.data_offset()
             && !self.data.is_ahead;

@@ -87,6 +87,7 @@ impl Machine {
         match self.table[sender].contact.accepted {
             // A node that connects again has lost its former link.
             Some(before) => self.close_link(before),
+            // The sender may have accepted our link before it knew this node, and identifies it by the next message.
             None => {
                 self.table[sender].contact.may_miss_our_link = true;
                 if self.table[sender].contact.asked.is_none() {

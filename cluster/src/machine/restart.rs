@@ -42,17 +42,17 @@ pub(super) struct Comparison {
     yielding: Option<Yielding>,
 }
 
-/// What the replicas have replied to a restarted primary so far.
+/// Summary of the replication offsets that a restarted primary has received from its replicas.
 #[derive(Default)]
 struct Replies {
     has_replicas: bool,
     /// A replica has not replied.
     lacks_any: bool,
-    /// A replica that is present has not replied.
+    /// A replica that is still awaited has not replied. One that is dead, or silent for a node timeout, is not awaited.
     lacks_present: bool,
     /// A replica has keys, but no offset yet.
     has_unknown_offset: bool,
-    /// A replica that is present has more data.
+    /// An awaited replica has more data than this primary.
     is_ahead: bool,
     /// Such a replica is sure to stand for election.
     will_stand: bool,

@@ -75,7 +75,7 @@ impl Content {
                 .any(|line| line.starts_with("db") && line.contains(":keys=")),
             has_log: !is_zero("aof_enabled"),
             is_written: match field("rdb_changes_since_start") {
-                // The position is shown only until the first write, whereas the count includes the commands that the AOF has replayed.
+                // `aof_snapshot_position` is shown only until the first write, whereas the count includes replayed commands.
                 _ if adopted.is_some() => false,
                 Some(changes) => changes != "0" || !is_zero("master_loaded_own_aof"),
                 // Redis and earlier releases only have a count that each save resets.
@@ -190,7 +190,8 @@ impl Machine {
         if !content.lacks(stored.position) {
             return None;
         }
-        // Writes that a failover has discarded must not outrank those of the successor, which take more than two bytes.
+        // Files from before a failover may end with discarded writes. They rank just above the snapshot, the former primary's
+        // highest. Any write of the new primary adds more than two bytes to the offset, and so outranks both.
         let has_missed_failover =
             self.data.has_changed_primary && stored.position.history == former.id;
         Some(match (stored.is_of_primary, has_missed_failover) {
@@ -209,7 +210,7 @@ impl Machine {
         if data.offset_beyond_primary > 0 && !self.settings.replica_no_failover {
             return true;
         }
-        // Expiries and heartbeats raise the primary's offset, too, so a replica of an earlier history looks where that one has ended.
+        // Expiries and heartbeats raise the primary's current offset, so the offset at which it restarted is compared, too.
         let offset = ReplicationOffset(data.offset);
         let has_lost_part = content.lacks(ResyncRequest { history, offset });
         if !has_lost_part && content.offset >= data.offset.max(UNKNOWN_OFFSET) {

@@ -111,7 +111,7 @@ impl Machine {
         let is_unknown_there =
             node.contact.meets_left > 0 && age(node.added) > self.settings.handshake_timeout();
         let is_old = |alive| age(alive) > self.settings.ping_age();
-        // The PING at its connection may have overtaken the reply that completes its handshake.
+        // Redis needs a second PING: the one sent when it connected may have arrived before it knew this node.
         let is_unlinked_redis = node.contact.may_miss_our_link && node.contact.delays_elections;
         // Only an answer ends a failure; the node's own PINGs don't.
         let awaits_answer = match node.health {

@@ -82,7 +82,7 @@ impl Release {
         while at < args.len() {
             let has_more = at + 1 < args.len();
             if has_more && args.is(at, "ids") {
-                // Unlike XACKDEL, Redis reads this number with 32 bits.
+                // Redis limits this number to 32 bits for XNACK, but not for XACKDEL.
                 if integer(args.at(at + 1)).is_ok_and(|number| i32::try_from(number).is_err()) {
                     return Err(NOT_POSITIVE);
                 }

@@ -29,7 +29,8 @@ pub struct State {
     pub source: Source,
     /// Number of changes that the cores had counted before this primary served clients.
     pub first_changes: u64,
-    /// True if a cluster node has admitted a command that may write, such as FUNCTION LOAD or a script, before it had compared its data with that of its replicas.
+    /// True if a cluster node has admitted a command that may write, such as FUNCTION LOAD or a script,
+    /// before it had compared its data with that of its replicas.
     pub has_early_write: bool,
     /// Passed to core 0, which continues it.
     pub inquiry: Option<Inquiry>,

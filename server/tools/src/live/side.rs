@@ -81,7 +81,7 @@ enum Routing {
 pub(crate) struct Features {
     /// True if any server is one.
     pub(crate) is_dragonfly: bool,
-    /// True if all servers are one.
+    /// True if all servers are Darters.
     pub(crate) is_darter: bool,
     /// True if it has PEXPIRETIME. Otherwise expiries are only known to within the delay of a reply.
     pub(crate) has_exact_expiries: bool,

@@ -83,7 +83,7 @@ impl World {
 #[test]
 fn nodes_find_each_other_at_new_and_exchanged_addresses_despite_old_answers() {
     let script: Script = |world| {
-        // The network 1 is that of replaced nodes.
+        // 10.0.1.x is reserved for nodes that replace a lost one.
         let (network, spare) = [(0, 0), (0, 9), (2, 0), (2, 0)][world.dice.below(4) as usize];
         // A restart ends the promises of a calm run.
         world.mix.is_calm = false;
