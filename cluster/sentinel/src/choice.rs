@@ -35,6 +35,8 @@ pub(super) enum Obstacle {
     Stranger,
     /// The primary has restarted without its data, and this replica has none either.
     Empty,
+    /// It has copied the older data with which the primary has restarted, and another replica has newer data.
+    Outdated,
     /// It may lack many writes. The primary has this time left to return.
     Stale(i64),
     /// With `replicas-before-reply`: no replica would be elected.
@@ -54,6 +56,7 @@ impl fmt::Display for Obstacle {
             Obstacle::Alias => write!(f, "it is the primary under another address"),
             Obstacle::Stranger => write!(f, "its data is not that of the group"),
             Obstacle::Empty => write!(f, "it has no data, unlike another replica"),
+            Obstacle::Outdated => write!(f, "it has copied the primary's older data"),
             Obstacle::Stale(left) => write!(
                 f,
                 "it may lack many writes, so the primary gets {} s to return. SENTINEL FAILOVER promotes it now",
@@ -213,8 +216,18 @@ impl Group {
                 Obstacle::LinkDown(replica.link_down, link_allowed)
             }
             Some(_) if self.primary.is_outdated && is_empty => Obstacle::Empty,
+            Some(_) if self.has_copied_older_data(replica) => Obstacle::Outdated,
             Some(_) => return None,
         })
+    }
+
+    /// True if this replica follows the history that an outdated primary has begun at its restart. Its offset says nothing then:
+    /// heartbeats and expiries may have raised it beyond that of the replica with the newer data.
+    fn has_copied_older_data(&self, replica: &Server) -> bool {
+        let primary = &self.primary;
+        // Only a running primary withdraws its report when the other replica is gone.
+        let is_outdated = primary.is_outdated && primary.link.is_connected();
+        is_outdated && primary.history.is_some() && replica.history == primary.history
     }
 
     /// True if the promotion of this replica could discard many writes that the primary has in its files.

@@ -492,6 +492,38 @@ fn the_aof_of_a_restarted_replica_outdates_an_older_snapshot() {
 
 #[test]
 #[ignore = "starts processes"]
+fn a_late_replica_beats_one_that_has_copied_the_older_snapshot() {
+    let heartbeats = ["--repl-ping-replica-period", "1"];
+    let mut pair = Pair::with_options("late", Watcher::Darter, &heartbeats, &[]);
+    until("a snapshot is saved", || say(&pair.primary, "SAVE").is_ok());
+    let mut client = connect(pair.primary.address());
+    assert!(ask(&mut client, "SET b 2").is_ok());
+    assert_eq!(ask(&mut client, "WAIT 1 0"), Reply::Integer(1));
+    let offset_of = |server: &Server| -> u64 {
+        let mut client = connect(server.address());
+        let offset = info(&mut client, "replication", "master_repl_offset");
+        offset.parse().expect("an offset")
+    };
+    let newer_offset = offset_of(&pair.replica);
+    let _ = connect(pair.replica.address()).ask("SHUTDOWN SAVE");
+    pair.restart_primary();
+    let sentinel = pair.sentinel.address().to_string();
+    let copy = Server::with_options(2, &["--sentinels", NAME, &sentinel]);
+    until_linked(&mut connect(copy.address()));
+    until("heartbeats outweigh the write", || {
+        offset_of(&copy) > newer_offset + 14
+    });
+
+    pair.replica.restart();
+    pair.until_replica_takes_over();
+    until("the other replica has the write", || {
+        let reply = connect(copy.address()).ask("GET b");
+        reply.is_ok_and(|reply| reply.number() == Some(2))
+    });
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn a_snapshot_stays_outdated_after_a_shutdown_with_save_points() {
     let mut pair = pair_with_aof_on_replica("outdated-shutdown");
     until("a snapshot is saved", || say(&pair.primary, "SAVE").is_ok());

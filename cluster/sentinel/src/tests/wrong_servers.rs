@@ -160,6 +160,30 @@ fn an_outdated_primary_is_replaced_at_once_by_a_replica_with_data() {
 }
 
 #[test]
+fn a_copy_of_an_outdated_primary_is_promoted_only_if_that_dies() {
+    const RESTARTED: &str = "master_replid:new\r\nsentinel_group:m\r\n# Keyspace\r\ndb0:keys=1\r\n";
+    for is_newer_replica_eligible in [true, false] {
+        let mut world = alone(IN_GROUP);
+        let copy = world.fake(REPLICAS[0]);
+        (copy.lines, copy.offset) = (RESTARTED, 1000);
+        world.fake(REPLICAS[1]).priority = if is_newer_replica_eligible { 100 } else { 0 };
+        world.run(12_000);
+        world.fake(PRIMARY).lines =
+            "master_replid:new\r\nsentinel_group:m\r\nmaster_outdated:1\r\n";
+        world.fake(PRIMARY).errors.insert("PING", "OUTDATED");
+        world.run(5000);
+        if is_newer_replica_eligible {
+            assert_eq!(world.primary(), REPLICAS[1]);
+            continue;
+        }
+        assert_eq!(world.primary(), PRIMARY);
+        world.kill(PRIMARY);
+        world.run(60_000);
+        assert_eq!(world.primary(), REPLICAS[0]);
+    }
+}
+
+#[test]
 fn the_position_of_an_aof_counts_only_in_a_related_history() {
     let related = "slave_aof_position:90@aaaaaaaaaaaaaaaa111111111111111111111111\r\n";
     let unrelated = "slave_aof_position:90@bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb\r\n";
