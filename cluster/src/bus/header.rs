@@ -54,8 +54,9 @@ bitflags::bitflags! {
         const UNACKNOWLEDGED = 64;
         /// Darter's own: the sender is loading data, or is a restarted primary that still compares its data with its replicas'.
         const STARTING = 32;
-        /// Darter's own: the sender has restarted with less data than a replica has, and waits to be replaced.
-        const YIELDING = 16;
+        /// Darter's own: the primary of the sender's group has less data than a replica. A primary that sets it waits to be replaced.
+        /// A replica that sets it has that data.
+        const PRIMARY_BEHIND = 16;
 
         const _ = !0;
     }

@@ -189,10 +189,12 @@ impl Machine {
         let (mine, id) = (self.data_offset(), self.id());
         let (mut wait, mut is_incomplete) = (0, false);
         for (key, node) in self.table.replicas_of(primary) {
-            if key == NodeKey::ME || node.is_failed() || node.is_passive {
+            let (offset, sent) = node.offset;
+            // A replica that returns late reports its primary before it has replied to the PING that ends its own failure.
+            let has_returned = node.contact.is_ahead && sent >= failed;
+            if key == NodeKey::ME || (node.is_failed() && !has_returned) || node.is_passive {
                 continue;
             }
-            let (offset, sent) = node.offset;
             is_incomplete |= sent < failed;
             if offset > mine {
                 wait += FOR_BETTER;

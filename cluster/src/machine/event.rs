@@ -35,6 +35,8 @@ pub enum Sync {
     Synced {
         /// Time of the last bytes from the primary.
         received_at: SteadyMillis,
+        /// False if the connection is known to be lost.
+        is_linked: bool,
     },
 }
 

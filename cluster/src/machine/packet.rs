@@ -110,7 +110,9 @@ impl Machine {
         node.contact.is_unacknowledged =
             header.message_flags.contains(MessageFlags::UNACKNOWLEDGED);
         node.contact.is_starting = header.message_flags.contains(MessageFlags::STARTING);
-        node.contact.is_yielding = header.message_flags.contains(MessageFlags::YIELDING);
+        let is_primary_behind = header.message_flags.contains(MessageFlags::PRIMARY_BEHIND);
+        node.contact.is_yielding = is_primary_behind && header.primary.is_none();
+        node.contact.is_ahead = is_primary_behind && header.primary.is_some();
         if header.primary.is_none() && header.config_epoch > node.config_epoch {
             node.config_epoch = header.config_epoch;
             // Slots that it has given away must not be passed on under its new epoch.

@@ -17,6 +17,8 @@ pub(super) struct Data {
     pub(super) offset: u64,
     /// The offset counts the stream of the current primary.
     is_synced: bool,
+    /// That stream is still connected.
+    is_linked: bool,
     /// A snapshot is being loaded.
     pub(super) is_loading: bool,
     /// A write of the primary could not be applied.
@@ -67,6 +69,7 @@ impl Machine {
         let data = &mut self.data;
         data.offset = replication.offset;
         (data.is_synced, data.is_loading, data.is_incomplete) = (false, false, false);
+        data.is_linked = false;
         let Some((source, sync)) = replication.source else {
             return;
         };
@@ -93,8 +96,11 @@ impl Machine {
                 (data.is_incomplete, data.is_of_group, data.goal) = (true, false, Some(0));
                 (data.synced_with, data.has_keys) = (None, true);
             }
-            Sync::Synced { received_at } => {
-                data.is_synced = true;
+            Sync::Synced {
+                received_at,
+                is_linked,
+            } => {
+                (data.is_synced, data.is_linked) = (true, is_linked);
                 data.is_of_group |= data.goal.is_some_and(|goal| data.offset >= goal);
                 data.received_at = Some(received_at);
                 // Stray keys are gone now.
@@ -117,6 +123,21 @@ impl Machine {
     pub(super) fn is_primary_behind(&self) -> bool {
         let primary = self.me().primary();
         primary.is_some_and(|key| self.data.is_ahead || self.table[key].contact.is_yielding)
+    }
+
+    /// True if this replica follows a primary that has lost data which another replica has. Heartbeats and expiries may have raised
+    /// its offset beyond that of the other one.
+    fn has_copied_older_data(&self) -> bool {
+        let Some(primary) = self.me().primary() else {
+            return false;
+        };
+        // A primary that is starting lets nobody copy it, so the link is one to its former process.
+        let is_copy =
+            self.data.is_synced && self.data.is_linked && !self.table[primary].contact.is_starting;
+        is_copy
+            && self.table.replicas_of(primary).any(|(_, node)| {
+                node.contact.is_ahead && node.silence(self.now.steady) <= self.settings.node_timeout
+            })
     }
 
     /// True if `key` is this replica's primary, and its offset is still needed.
@@ -147,6 +168,7 @@ impl Machine {
             {
                 data.offset.max(UNKNOWN_OFFSET)
             }
+            Role::Replica { .. } if self.has_copied_older_data() => data.offset.min(UNKNOWN_OFFSET),
             Role::Replica { .. } if data.is_synced => data.offset,
             Role::Replica { .. } => 0,
         }

@@ -37,8 +37,8 @@ impl Machine {
         let is_starting = self.is_starting() || self.data.is_loading;
         message_flags.set(MessageFlags::STARTING, is_starting);
         message_flags.set(
-            MessageFlags::YIELDING,
-            self.is_yielding() || self.is_outdated(),
+            MessageFlags::PRIMARY_BEHIND,
+            self.is_yielding() || self.is_outdated() || self.data.is_ahead,
         );
         Header {
             sender: me.id,

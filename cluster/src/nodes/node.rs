@@ -102,6 +102,8 @@ pub struct Contact {
     pub is_starting: bool,
     /// It is a primary that waits for a replica with more data to replace it.
     pub is_yielding: bool,
+    /// It is a replica with data that its primary has lost.
+    pub is_ahead: bool,
     /// For a replica of this member: the slots that it would claim if it were elected.
     pub would_claim: Option<Box<crate::slots::SlotSet>>,
     /// Its last report as a member of this node's group, with the time of its arrival.

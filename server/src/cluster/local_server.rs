@@ -66,15 +66,14 @@ fn sync_of(report: &Report, is_replacing: bool) -> Sync {
         Sync::Incomplete
     } else if report.is_unrelated || !report.was_joined {
         Sync::Waiting
-    } else if report.state == LinkState::Connected {
-        let received_at = report.received_at;
-        Sync::Synced { received_at }
     } else {
+        let is_linked = report.state == LinkState::Connected;
         // Bytes of a new handshake don't make the data any newer.
-        let received_at = report
-            .lost
-            .map_or(report.received_at, |lost| lost.min(report.received_at));
-        Sync::Synced { received_at }
+        let lost = report.lost.filter(|_| !is_linked);
+        Sync::Synced {
+            received_at: lost.map_or(report.received_at, |lost| lost.min(report.received_at)),
+            is_linked,
+        }
     }
 }
 

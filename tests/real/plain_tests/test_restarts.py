@@ -207,6 +207,22 @@ class WithVoters(PlainTest):
                 self.assert_value("new")
                 self.cluster.close()
 
+    def test_a_late_replica_beats_one_that_has_copied_the_older_snapshot(self) -> None:
+        late, copy = self.form(2, "--appendonly", "yes", "--repl-ping-replica-period", "1")
+        self.write(self.primary, "old", 2)
+        self.primary.ask("SAVE")
+        copy.stop(signal.SIGKILL)
+        self.write(self.primary, "new", 1)
+        newer_offset = late.figure("master_repl_offset")
+        for node in (late, self.primary):
+            node.stop(signal.SIGKILL)
+        for node in (self.primary, copy):
+            shutil.rmtree(node.folder / "appendonlydir")
+            node.start()
+        until("heartbeats to outweigh the write", lambda: self.cluster.is_online(copy) and copy.figure("master_repl_offset") > newer_offset + 14)
+        late.start()
+        self.assert_value("new")
+
     @contextlib.contextmanager
     def frozen(self, node: PlainNode) -> Iterator[None]:
         node.process.send_signal(signal.SIGSTOP)

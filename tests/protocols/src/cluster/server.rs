@@ -153,11 +153,13 @@ impl Server {
                 let sync = match state {
                     Copying::Waiting if takes_any_data => Sync::Synced {
                         received_at: SteadyMillis(i64::MAX / 2),
+                        is_linked: false,
                     },
                     Copying::Waiting => Sync::Waiting,
                     Copying::Loading { .. } => Sync::Loading,
                     Copying::Synced { received_at } => Sync::Synced {
                         received_at: SteadyMillis(received_at),
+                        is_linked: matches!(self.link, Link::Accepted { .. }),
                     },
                 };
                 Some((of, sync))
