@@ -112,10 +112,7 @@ pub(super) const BLMPOP: Command = Command {
                 pop_many::apply(context, args, key, payload, PopMany::parse(args, 2))
             },
         },
-        timeout: |args| {
-            let timeout = seconds(args.at(1))?;
-            PopMany::parse(args, 2).map(|_| timeout)
-        },
+        timeout: |args| PopMany::parse(args, 2).and_then(|_| seconds(args.at(1))),
         ..FIRST
     }),
     ..super::remove::LREM
@@ -198,11 +195,11 @@ mod tests {
         );
         assert_eq!(run(&mut shard, "BLMPOP 1 1 a LEFT"), "*-1");
         assert_eq!(
-            run(&mut shard, "BLMPOP x 0 a LEFT"),
+            run(&mut shard, "BLMPOP x 1 a LEFT"),
             "-ERR timeout is not a float or out of range"
         );
         assert_eq!(
-            run(&mut shard, "BLMPOP 1 0 a LEFT"),
+            run(&mut shard, "BLMPOP x 0 a LEFT"),
             "-ERR numkeys should be greater than 0"
         );
         assert_eq!(run(&mut shard, "BLMPOP 1 1 a MIDDLE"), "-ERR syntax error");

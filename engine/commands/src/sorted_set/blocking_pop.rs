@@ -117,10 +117,7 @@ pub(super) const BZMPOP: Command = Command {
                 }
             },
         },
-        timeout: |args| {
-            let timeout = seconds(args.at(1))?;
-            MultiPop::parse(args, COUNT_AT).map(|_| timeout)
-        },
+        timeout: |args| MultiPop::parse(args, COUNT_AT).and_then(|_| seconds(args.at(1))),
         ..LOWEST
     }),
     ..super::remove::ZREM
@@ -182,7 +179,7 @@ mod tests {
         );
         assert_eq!(run(&mut shard, "BZMPOP 1 1 a MID"), "-ERR syntax error");
         assert_eq!(
-            run(&mut shard, "BZMPOP 1 0 a MIN"),
+            run(&mut shard, "BZMPOP x 0 a MIN"),
             "-ERR numkeys should be greater than 0"
         );
     }
