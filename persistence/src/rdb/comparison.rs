@@ -50,7 +50,7 @@ pub fn differ_in_joins(one: &[u8], other: &[u8]) -> bool {
         }
         Some(dump(decode(payload).ok()?.as_ref(), Version::NEWEST, false))
     };
-    uniform(one) != uniform(other)
+    one != other && uniform(one) != uniform(other)
 }
 
 /// The times from which the pending entries of a stream count as idle. Workers take over jobs by them.
