@@ -42,6 +42,8 @@ pub(super) struct Episode {
     pub(super) plain_scores: bool,
     /// True if SORT is among the commands. In Redis it changes the encoding of a sorted set as a side effect.
     pub(super) sorts: bool,
+    /// True if the commands for lists are among the commands.
+    has_lists: bool,
     /// Percentage of commands that are made invalid.
     spoiled: u64,
     pub(super) protocol: u8,
@@ -75,14 +77,14 @@ impl Episode {
             Members::Mixed,
             Members::Long,
         ];
+        let has_group = |name| (groups.iter()).any(|group| repertoire.groups[*group].name == name);
         let count = [6, 30, 30, 200, 1000][random.below(5) as usize];
         Episode {
             seed,
             number,
             keys: keys(key_count),
-            sorts: groups
-                .iter()
-                .any(|group| repertoire.groups[*group].name == "sort"),
+            sorts: has_group("sort"),
+            has_lists: has_group("list"),
             groups,
             members: members[random.below(4) as usize],
             member_count: count,
@@ -107,12 +109,23 @@ impl Episode {
             // Generic commands create no data, so the first group does.
             groups: vec![if name == "generic" { 0 } else { group }],
             sorts: name == "sort",
+            has_lists: name == "list",
             member_count: 6,
             bulk: 6,
             spoiled: 0,
             protocol: 2,
             ..Episode::new(repertoire, seed, number)
         }
+    }
+
+    /// True if both servers must choose the same encodings. A list of Darter that grows at its front has smaller nodes, so with
+    /// long elements it may return to a listpack at another moment.
+    pub(super) fn has_same_encodings(&self) -> bool {
+        let limits_bytes = |(name, value): &(&str, String)| {
+            *name == "list-max-listpack-size" && value.starts_with('-')
+        };
+        let has_long_lists = self.has_lists && self.members == Members::Long;
+        !(self.sorts || has_long_lists && self.settings.iter().any(limits_bytes))
     }
 
     /// Commands of the episode; the same at each call.
@@ -143,6 +156,7 @@ impl Episode {
             strays: 5,
             plain_scores: false,
             sorts: false,
+            has_lists: false,
             spoiled: 0,
             protocol: 2,
             settings: Vec::new(),
@@ -363,7 +377,9 @@ impl<'e> Writer<'e> {
 
     fn call(&self, words: Vec<Vec<u8>>, promise: Promise) -> Call {
         let promise = match promise {
-            Promise::Exact if self.episode.sorts && words[0] == b"OBJECT" => Promise::Success,
+            Promise::Exact if words[0] == b"OBJECT" && !self.episode.has_same_encodings() => {
+                Promise::Success
+            }
             promise => promise,
         };
         let mut keys = 0;

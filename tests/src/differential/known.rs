@@ -16,6 +16,15 @@ pub(super) fn expected(
     both: Both<'_>,
     next: Option<Both<'_>>,
 ) -> Option<(&'static str, Reply)> {
+    if let Some(reply) = without_emptied_nodes(call, both) {
+        let both = Both {
+            theirs: &reply,
+            ..both
+        };
+        let further = expected(reference, call, both, next).map(|(_, reply)| reply);
+        let reason = "Redis keeps a node of a stream that a trim has emptied";
+        return Some((reason, further.unwrap_or(reply)));
+    }
     if reference.is_newer() {
         return super::known_newer::reason(reference, call, both)
             .map(|reason| (reason, both.ours.clone()))
@@ -33,11 +42,35 @@ pub(super) fn expected(
     }
 }
 
-fn of_scores(call: &Call, both: Both<'_>, next: Option<Both<'_>>) -> Option<(&'static str, Reply)> {
-    match call.name() == "ZSCAN" {
-        true => scanned_scores(both.theirs),
-        false => signed_scores(call, both, next?.theirs),
+/// The reply to XINFO STREAM with Darter's figures of the tree, if Redis has more nodes.
+fn without_emptied_nodes(call: &Call, both: Both<'_>) -> Option<Reply> {
+    /// Positions of the values of `radix-tree-keys` and `radix-tree-nodes`.
+    const KEYS: usize = 3;
+    const NODES: usize = 5;
+    let (ours, theirs) = (both.ours.elements(), both.theirs.elements());
+    let is_tree = call.name() == "XINFO" && text_of(theirs.get(KEYS - 1)?)? == b"radix-tree-keys";
+    if !is_tree || theirs.get(KEYS)?.number()? <= ours.get(KEYS)?.number()? {
+        return None;
     }
+    let mut reply = both.theirs.clone();
+    for at in [KEYS, NODES] {
+        *reply.elements_mut().get_mut(at)? = ours.get(at)?.clone();
+    }
+    Some(reply)
+}
+
+fn of_scores(call: &Call, both: Both<'_>, next: Option<Both<'_>>) -> Option<(&'static str, Reply)> {
+    match call.name().as_str() {
+        "ZSCAN" => scanned_scores(both),
+        name if has_scores(name) => other_digits(both),
+        _ => signed_scores(call, both, next?.theirs),
+    }
+}
+
+fn has_scores(name: &str) -> bool {
+    ["Z", "BZ", "GEO"]
+        .iter()
+        .any(|start| name.starts_with(start))
 }
 
 /// True for a read that 7.2 refuses because it lacks the form.
@@ -47,19 +80,38 @@ fn is_later_syntax(call: &Call, both: Both<'_>) -> bool {
 }
 
 /// After SORT a small sorted set of Redis is a skip list, whose scores ZSCAN shows with 17 digits.
-fn scanned_scores(theirs: &Reply) -> Option<(&'static str, Reply)> {
-    let mut reply = theirs.clone();
-    shorten(&mut reply).then_some(("SORT has made a table of a small sorted set", reply))
+fn scanned_scores(both: Both<'_>) -> Option<(&'static str, Reply)> {
+    let mut reply = both.theirs.clone();
+    replace_texts(&mut reply, &score::as_72)
+        .then_some(("SORT has made a table of a small sorted set", reply))
+        .or_else(|| other_digits(both))
+}
+
+/// Redis's algorithm misses the shortest or the closest text of a few numbers.
+fn other_digits(both: Both<'_>) -> Option<(&'static str, Reply)> {
+    let ours = both.ours.leaves();
+    let our_text = |theirs: &[u8]| {
+        let mut texts = ours.iter().filter_map(|leaf| text_of(leaf));
+        let found = texts.find(|ours| score::has_other_digits(theirs, ours));
+        found.map(<[u8]>::to_vec)
+    };
+    let mut reply = both.theirs.clone();
+    replace_texts(&mut reply, &our_text)
+        .then_some(("Redis writes the same number with other digits", reply))
+}
+
+fn text_of(leaf: &Reply) -> Option<&[u8]> {
+    match leaf {
+        Reply::Bulk(Some(text)) => Some(text),
+        Reply::Double(text) => Some(text.as_bytes()),
+        _ => None,
+    }
 }
 
 /// Darter computes DEBUG DIGEST with scores as formatted by 7.0, so that it equals that of replicas of both versions.
 fn signed_scores(call: &Call, both: Both<'_>, sorted_set: &Reply) -> Option<(&'static str, Reply)> {
     let is_digest = call.name() == "DEBUG" && !matches!(sorted_set, Reply::Error(_));
-    let is_longer = |leaf: &&Reply| match leaf {
-        Reply::Bulk(Some(text)) => score::is_longer_in_70(text),
-        Reply::Double(text) => score::is_longer_in_70(text.as_bytes()),
-        _ => false,
-    };
+    let is_longer = |leaf: &&Reply| text_of(leaf).is_some_and(score::is_longer_in_70);
     (is_digest && sorted_set.leaves().iter().any(is_longer))
         .then(|| ("DEBUG DIGEST signs scores as 7.0", both.ours.clone()))
 }
@@ -140,34 +192,25 @@ fn encoding(both: Both<'_>) -> Option<(&'static str, Reply)> {
 
 /// Scores in the shortest form that represents the same number.
 fn scores(name: &str, theirs: &Reply) -> Option<(&'static str, Reply)> {
-    let answers_scores = name.starts_with('Z') || name.starts_with("BZ") || name == "GEODIST";
     let mut reply = theirs.clone();
-    (answers_scores && shorten(&mut reply)).then_some(("7.2: the shortest text of a score", reply))
+    (has_scores(name) && replace_texts(&mut reply, &score::as_72))
+        .then_some(("7.2: the shortest text of a score", reply))
 }
 
-fn shorten(reply: &mut Reply) -> bool {
-    match reply {
-        Reply::Bulk(Some(text)) => match score::as_72(text) {
-            Some(short) if short != *text => {
-                *text = short;
-                true
-            }
-            _ => false,
-        },
-        Reply::Double(text) => match score::as_72(text.as_bytes()) {
-            Some(short) if short != text.as_bytes() => {
-                *text = String::from_utf8_lossy(&short).into_owned();
-                true
-            }
-            _ => false,
-        },
-        _ => {
-            let elements = reply.elements_mut();
-            elements
-                .iter_mut()
-                .fold(false, |any, element| shorten(element) | any)
-        }
-    }
+/// Replaces the strings and numbers for which `replacement` has a text. Returns true if one has changed.
+fn replace_texts(reply: &mut Reply, replacement: &dyn Fn(&[u8]) -> Option<Vec<u8>>) -> bool {
+    let Some(old) = text_of(reply) else {
+        let elements = reply.elements_mut().iter_mut();
+        return elements.fold(false, |any, one| replace_texts(one, replacement) | any);
+    };
+    let Some(new) = replacement(old).filter(|new| new != old) else {
+        return false;
+    };
+    *reply = match reply {
+        Reply::Double(_) => Reply::Double(String::from_utf8_lossy(&new).into_owned()),
+        _ => Reply::Bulk(Some(new)),
+    };
+    true
 }
 
 /// 7.2 reports when a consumer was last active. It also corrects a group's count of read entries, which in 7.0 may exceed the

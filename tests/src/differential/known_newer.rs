@@ -50,9 +50,6 @@ pub(super) fn reason(reference: Reference, call: &Call, both: Both<'_>) -> Optio
         "OBJECT" if (both.ours, both.theirs) == (&text("embstr"), &text("raw")) => {
             Some("in Redis 8 the longest embstr depends on the length of its key")
         }
-        _ if name.starts_with("GEO") && has_longer_numbers(both) => {
-            Some("Redis writes a few coordinates with more digits than their numbers need")
-        }
         "XINFO"
             if equal_after(&|reply| {
                 drop_fields(reply, &[]);
@@ -64,36 +61,6 @@ pub(super) fn reason(reference: Reference, call: &Call, both: Both<'_>) -> Optio
             )
         }
         _ => None,
-    }
-}
-
-/// True if the replies are equal once the numbers of Redis have their shortest form.
-fn has_longer_numbers(both: Both<'_>) -> bool {
-    let mut theirs = both.theirs.clone();
-    shorten_numbers(&mut theirs);
-    theirs == *both.ours
-}
-
-fn shorten_numbers(reply: &mut Reply) {
-    let shortest = |text: &str| {
-        let number = text
-            .parse()
-            .ok()
-            .filter(|_| text.contains('.') && text.len() > 16);
-        number.map(super::score::shortest)
-    };
-    match reply {
-        Reply::Bulk(Some(bytes)) => {
-            if let Some(short) = std::str::from_utf8(bytes).ok().and_then(shortest) {
-                *bytes = short.into_bytes();
-            }
-        }
-        Reply::Double(text) => {
-            if let Some(short) = shortest(text) {
-                *text = short;
-            }
-        }
-        _ => reply.elements_mut().iter_mut().for_each(shorten_numbers),
     }
 }
 

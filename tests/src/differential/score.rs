@@ -17,6 +17,17 @@ pub(super) fn is_longer_in_70(text: &[u8]) -> bool {
     number.is_some_and(|number| percent_17g(number) != text)
 }
 
+/// True if `theirs` has at least 16 digits, and `ours` is exactly the same number in the same notation, and no longer. Integers of
+/// 64 bits don't count, as they may be members.
+pub(super) fn has_other_digits(theirs: &[u8], ours: &[u8]) -> bool {
+    let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<f64>().ok();
+    let digits = theirs.iter().filter(|byte| byte.is_ascii_digit()).count();
+    let is_same = number(theirs).is_some_and(|theirs| number(ours) == Some(theirs));
+    let is_alike = theirs.contains(&b'e') == ours.contains(&b'e');
+    let is_long = digits >= 20 || digits >= 16 && theirs.contains(&b'.');
+    is_long && is_same && is_alike && ours.len() <= theirs.len()
+}
+
 /// Formats a finite number like `%.17g` in C.
 pub(super) fn percent_17g(number: f64) -> String {
     let scientific = format!("{number:.16e}");
@@ -76,6 +87,18 @@ pub(super) fn shortest(number: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_same_number_may_have_other_digits() {
+        assert!(has_other_digits(b"0.10000000000000001", b"0.1"));
+        assert!(!has_other_digits(b"0.1", b"0.10000000000000001"));
+        assert!(!has_other_digits(b"0.10000000000000002", b"0.1"));
+        assert!(!has_other_digits(b"0.10000000000000001", b"1e-1"));
+        assert!(!has_other_digits(
+            b"9223372036854775807",
+            b"9223372036854775806"
+        ));
+    }
 
     #[test]
     fn texts_of_both_versions() {

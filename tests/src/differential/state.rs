@@ -47,7 +47,7 @@ pub(super) fn calls(episode: &Episode, database: usize, has: &dyn Fn(&str) -> bo
                 words.for_each(|word| word.clone_from(key));
                 call.keys = 1 << index;
                 call.promise = match call.name().as_str() {
-                    "OBJECT" if episode.sorts => Promise::Success,
+                    "OBJECT" if !episode.has_same_encodings() => Promise::Success,
                     _ => promise.clone(),
                 };
                 calls.push(call);
