@@ -178,6 +178,7 @@ impl Machine {
             && self
                 .is_choice_of_members(primary, failed)
                 .unwrap_or_else(|| self.is_data_recent() && !is_ahead)
+            && !self.has_copied_older_data()
             && !self.searches_for_voters(primary)
             && !self.doubts_slots_of_primary();
         let wait = self.wait_for_others(primary, failed);

@@ -127,17 +127,19 @@ impl Machine {
 
     /// True if this replica follows a primary that has lost data which another replica has. Heartbeats and expiries may have raised
     /// its offset beyond that of the other one.
-    fn has_copied_older_data(&self) -> bool {
-        let Some(primary) = self.me().primary() else {
+    pub(super) fn has_copied_older_data(&self) -> bool {
+        let Some(primary) = self.me().primary().filter(|_| self.data.is_linked) else {
             return false;
         };
-        // A primary that is starting lets nobody copy it, so the link is one to its former process.
-        let is_copy =
-            self.data.is_synced && self.data.is_linked && !self.table[primary].contact.is_starting;
-        is_copy
-            && self.table.replicas_of(primary).any(|(_, node)| {
-                node.contact.is_ahead && node.silence(self.now.steady) <= self.settings.node_timeout
-            })
+        let has_lost_data = self.table.replicas_of(primary).any(|(_, node)| {
+            node.contact.is_ahead && node.silence(self.now.steady) <= self.settings.node_timeout
+        });
+        // After a power cut the stream of the former process may seem open, but its last bytes are older than the links to the new one.
+        let contact = &self.table[primary].contact;
+        let links = [contact.link, contact.accepted].into_iter().flatten();
+        let linked_since = links.filter_map(|id| Some(self.links.all.get(&id)?.since));
+        let is_current = |since| self.data.received_at >= Some(since);
+        has_lost_data && linked_since.max().is_some_and(is_current)
     }
 
     /// True if `key` is this replica's primary, and its offset is still needed.
@@ -168,7 +170,7 @@ impl Machine {
             {
                 data.offset.max(UNKNOWN_OFFSET)
             }
-            Role::Replica { .. } if self.has_copied_older_data() => data.offset.min(UNKNOWN_OFFSET),
+            Role::Replica { .. } if self.has_copied_older_data() => 0,
             Role::Replica { .. } if data.is_synced => data.offset,
             Role::Replica { .. } => 0,
         }

@@ -213,7 +213,9 @@ impl Machine {
         // Expiries and heartbeats raise the primary's current offset, so the offset at which it restarted is compared, too.
         let offset = ReplicationOffset(data.offset);
         let has_lost_part = content.lacks(ResyncRequest { history, offset });
-        if !has_lost_part && content.offset >= data.offset.max(UNKNOWN_OFFSET) {
+        let has_lost_all =
+            !content.has_keys && content.former.is_none() && content.history != Some(history);
+        if !has_lost_part && !has_lost_all && content.offset >= data.offset.max(UNKNOWN_OFFSET) {
             return false;
         }
         if !content.has_keys {

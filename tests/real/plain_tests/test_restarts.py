@@ -207,21 +207,31 @@ class WithVoters(PlainTest):
                 self.assert_value("new")
                 self.cluster.close()
 
-    def test_a_late_replica_beats_one_that_has_copied_the_older_snapshot(self) -> None:
-        late, copy = self.form(2, "--appendonly", "yes", "--repl-ping-replica-period", "1")
-        self.write(self.primary, "old", 2)
-        self.primary.ask("SAVE")
-        copy.stop(signal.SIGKILL)
-        self.write(self.primary, "new", 1)
-        newer_offset = late.figure("master_repl_offset")
-        for node in (late, self.primary):
-            node.stop(signal.SIGKILL)
-        for node in (self.primary, copy):
-            shutil.rmtree(node.folder / "appendonlydir")
-            node.start()
-        until("heartbeats to outweigh the write", lambda: self.cluster.is_online(copy) and copy.figure("master_repl_offset") > newer_offset + 14)
-        late.start()
-        self.assert_value("new")
+    def test_a_late_replica_beats_one_that_has_copied_the_restarted_primary(self) -> None:
+        for has_snapshot in (True, False):
+            with self.subTest(has_snapshot=has_snapshot):
+                replicas = self.form(2, "--appendonly", "yes", "--repl-ping-replica-period", "1")
+                # Among equal offsets the smaller ID would win.
+                copy, late = sorted(replicas, key=lambda node: node.id)
+                self.write(self.primary, "old", 2)
+                if has_snapshot:
+                    self.primary.ask("SAVE")
+                copy.stop(signal.SIGKILL)
+                self.write(self.primary, "new", 1)
+                # Without a snapshot to compare it with, the late replica's position counts as 1.
+                newer_offset = late.figure("master_repl_offset") if has_snapshot else 1
+                for node in (late, self.primary):
+                    node.stop(signal.SIGKILL)
+                for node in (self.primary, copy):
+                    shutil.rmtree(node.folder / "appendonlydir")
+                    node.start()
+                self.await_offset(copy, newer_offset + 14)
+                late.start()
+                self.assert_value("new")
+                self.cluster.close()
+
+    def await_offset(self, replica: PlainNode, offset: int) -> None:
+        until("heartbeats", lambda: self.cluster.is_online(replica) and replica.figure("master_repl_offset") > offset)
 
     @contextlib.contextmanager
     def frozen(self, node: PlainNode) -> Iterator[None]:
