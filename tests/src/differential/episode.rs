@@ -345,6 +345,15 @@ impl<'e> Writer<'e> {
         };
         let main = calls.len();
         calls.push(self.call(words, row.promise.clone()));
+        // Redis may keep the encoding of the first set, however little is left. A copy gets the one that suits its members, but
+        // would hide a lifetime that should have ended.
+        if let [name, key, ..] = &calls[main].words.clone()[..]
+            && name == b"SDIFFSTORE"
+        {
+            let persist = vec![b"PERSIST".to_vec(), key.clone()];
+            let copy = vec![b"SUNIONSTORE".to_vec(), key.clone(), key.clone()];
+            calls.extend([persist, copy].map(|words| self.call(words, Promise::Exact)));
+        }
         if let Some(next) = row.next {
             let words = next.split(' ').map(|word| match word {
                 "$" => calls[main].word(1).to_vec(),

@@ -42,14 +42,16 @@ pub(super) fn expected(
     }
 }
 
-/// The reply to XINFO STREAM with Darter's figures of the tree, if Redis has more nodes.
+/// The reply to XINFO STREAM with Darter's figures of the tree, if Redis has more nodes after an XDEL.
 fn without_emptied_nodes(call: &Call, both: Both<'_>) -> Option<Reply> {
-    /// Positions of the values of `radix-tree-keys` and `radix-tree-nodes`.
+    /// Positions of the values of `radix-tree-keys`, `radix-tree-nodes` and `max-deleted-entry-id`.
     const KEYS: usize = 3;
     const NODES: usize = 5;
+    const DELETED: usize = 9;
     let (ours, theirs) = (both.ours.elements(), both.theirs.elements());
     let is_tree = call.name() == "XINFO" && text_of(theirs.get(KEYS - 1)?)? == b"radix-tree-keys";
-    if !is_tree || theirs.get(KEYS)?.number()? <= ours.get(KEYS)?.number()? {
+    let has_deleted = text_of(theirs.get(DELETED)?)? != b"0-0";
+    if !is_tree || !has_deleted || theirs.get(KEYS)?.number()? <= ours.get(KEYS)?.number()? {
         return None;
     }
     let mut reply = both.theirs.clone();

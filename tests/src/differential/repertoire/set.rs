@@ -26,8 +26,7 @@ pub(super) fn group() -> Group {
             row(3, "SINTERCARD <nkeys> [ LIMIT <count> ]"),
             row(2, "SINTERSTORE <key> <keys>"),
             row(2, "SUNIONSTORE <key> <keys>"),
-            // Redis may keep the encoding of the first set, however little is left. A copy gets the one that suits its members.
-            row(2, "SDIFFSTORE <key> <keys>").then("SUNIONSTORE $ $"),
+            row(2, "SDIFFSTORE <key> <keys>"),
             row(2, "SSCAN <key> 0 COUNT 100000 [ MATCH <pattern> ]")
                 .promises(Promise::Scan)
                 .unspoiled(),
