@@ -102,19 +102,21 @@ fn packet() -> impl Strategy<Value = Vec<u8>> {
         select(vec![0, 1, 1, 1, 251]),
         select(vec![0, 0, 0, 1, 3]),
     );
-    let opcode = (0..0x26_u8).prop_filter("no flush", |it| it % 16 != 8);
-    (opcode, lengths, any::<u8>()).prop_map(|(opcode, (extras, key, traps), fill)| {
-        let trap = [&[0x80, 8][..], &[0; 22]].concat();
-        let body = [vec![fill; extras + key], trap.repeat(traps)].concat();
-        let head = [0x80, opcode, 0, key as u8, extras as u8, 0, 0, 0];
-        [
-            &head[..],
-            &(body.len() as u32).to_be_bytes(),
-            &[fill % 2; 12],
-            &body,
-        ]
-        .concat()
-    })
+    let without_flush: Vec<u8> = (0..0x26).filter(|opcode| opcode % 16 != 8).collect();
+    (select(without_flush), lengths, any::<u8>()).prop_map(
+        |(opcode, (extras, key, traps), fill)| {
+            let trap = [&[0x80, 8][..], &[0; 22]].concat();
+            let body = [vec![fill; extras + key], trap.repeat(traps)].concat();
+            let head = [0x80, opcode, 0, key as u8, extras as u8, 0, 0, 0];
+            [
+                &head[..],
+                &(body.len() as u32).to_be_bytes(),
+                &[fill % 2; 12],
+                &body,
+            ]
+            .concat()
+        },
+    )
 }
 
 proptest! {
