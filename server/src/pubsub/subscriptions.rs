@@ -5,6 +5,7 @@
 use super::Kind;
 use super::directory::{Change, Name};
 use engine::split_map::SplitMap;
+use foldhash::fast::FixedState;
 use runtime::net::ConnId;
 use std::collections::HashSet;
 
@@ -14,11 +15,12 @@ type Names = SplitMap<Name, Clients>;
 #[derive(Debug)]
 enum Clients {
     One(ConnId),
+    /// Messages are sent in the order of this set. With a random hash, a seed of the simulation would not repeat its run.
     #[expect(
         clippy::box_collection,
         reason = "a name with one subscriber needs no room for a set"
     )]
-    Several(Box<HashSet<ConnId>>),
+    Several(Box<HashSet<ConnId, FixedState>>),
 }
 
 /// Clients by the channels and patterns they subscribed to.
@@ -41,7 +43,9 @@ impl Subscriptions {
         let clients = names.get_or_insert_with(name.clone(), || Clients::One(conn));
         match clients {
             Clients::One(only) if *only == conn => {}
-            Clients::One(first) => *clients = Clients::Several(Box::new([*first, conn].into())),
+            Clients::One(first) => {
+                *clients = Clients::Several(Box::new(HashSet::from_iter([*first, conn])))
+            }
             Clients::Several(all) => _ = all.insert(conn),
         }
     }
