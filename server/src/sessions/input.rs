@@ -679,6 +679,8 @@ impl ServerCore {
                         connection.socket.last_active = self.context.steady;
                     }
                     self.context.act(Output::ResumeReceive(conn));
+                    // Its input did not count while the server was behind, and no more may follow.
+                    check_query_buffer(&mut self.context, &mut connection);
                 }
                 // The next client must not get the same room.
                 self.sessions.measure_memory(&self.context, &mut connection);

@@ -247,6 +247,23 @@ fn a_bulk_load_that_waits_for_a_slow_core_is_within_the_limit_of_input() {
 }
 
 #[test]
+fn a_request_that_passes_the_limit_of_input_behind_a_slow_core_closes_its_client() {
+    const LIMIT: usize = 1 << 20;
+    let (mut server, [client, ..]) = server();
+    server.ask(client, "CONFIG SET client-query-buffer-limit 1mb");
+    server.hang(Some(2));
+    let start = "CLIENT LIST\r\n*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$9000000\r\n";
+    for piece in [start, &"x".repeat(LIMIT - 100), &"x".repeat(200)] {
+        server.send(client, piece.as_bytes());
+        server.settle();
+    }
+    assert!(server.is_open(client));
+    server.hang(None);
+    server.settle();
+    assert!(!server.is_open(client));
+}
+
+#[test]
 fn the_reply_to_reset_can_be_skipped() {
     let (mut server, [client, ..]) = server();
     assert_eq!(server.ask(client, "CLIENT REPLY SKIP\r\nRESET"), "");
