@@ -213,8 +213,11 @@ impl Machine {
         // Expiries and heartbeats raise the primary's current offset, so the offset at which it restarted is compared, too.
         let offset = ReplicationOffset(data.offset);
         let has_lost_part = content.lacks(ResyncRequest { history, offset });
-        let has_lost_all =
-            !content.has_keys && content.former.is_none() && content.history != Some(history);
+        // A history that descends from this one has begun with its data, so clients or expiries have removed the keys.
+        let is_continued = |other: ReplicationId| other == history || other.is_later_than(history);
+        let has_lost_all = !content.has_keys
+            && content.former.is_none()
+            && !content.history.is_some_and(is_continued);
         if !has_lost_part && !has_lost_all && content.offset >= data.offset.max(UNKNOWN_OFFSET) {
             return false;
         }

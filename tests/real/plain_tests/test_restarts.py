@@ -38,6 +38,16 @@ class StaleReplica(PlainTest):
         self.primary.ask("SET", A, "new")
         self.assert_restart_keeps("new")
 
+    def test_a_snapshot_without_keys_whose_backlog_is_freed_before_the_replica_returns(self) -> None:
+        self.lose_replica("--save", "3600 1", "--repl-backlog-ttl", "2")
+        self.primary.ask("DEL", A)
+        self.primary.stop(signal.SIGTERM)
+        self.primary.start()
+        await_figure(self.primary, "second_repl_offset", -1)
+        self.replica.start()
+        self.cluster.settle()
+        self.assertIsNone(self.connect(self.primary)(f"GET {A}"))
+
     def test_an_aof_that_ends_without_keys(self) -> None:
         self.lose_replica("--appendonly", "yes")
         self.primary.ask("DEL", A)
