@@ -134,12 +134,8 @@ impl Machine {
         let has_lost_data = self.table.replicas_of(primary).any(|(_, node)| {
             node.contact.is_ahead && node.silence(self.now.steady) <= self.settings.node_timeout
         });
-        // After a power cut the stream of the former process may seem open, but its last bytes are older than the links to the new one.
-        let contact = &self.table[primary].contact;
-        let links = [contact.link, contact.accepted].into_iter().flatten();
-        let linked_since = links.filter_map(|id| Some(self.links.all.get(&id)?.since));
-        let is_current = |since| self.data.received_at >= Some(since);
-        has_lost_data && linked_since.max().is_some_and(is_current)
+        // After a power cut the stream of the former process may seem open, but the links of the new one have replaced its links.
+        has_lost_data && self.data.received_at >= self.table[primary].contact.unlinked_at
     }
 
     /// True if `key` is this replica's primary, and its offset is still needed.

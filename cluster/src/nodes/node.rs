@@ -59,6 +59,8 @@ pub struct Contact {
     pub link: Option<LinkId>,
     /// Link that the node has opened.
     pub accepted: Option<LinkId>,
+    /// Time at which an open link to it or from it has last ended. It may have restarted then.
+    pub unlinked_at: Option<SteadyMillis>,
     /// Time since which an answer is missing: that of the first unanswered PING, or of the first attempt to connect.
     pub asked: Option<SteadyMillis>,
     /// Value of `asked` at the last time that this node, its replica, alerted the primaries.

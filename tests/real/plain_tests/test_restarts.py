@@ -240,6 +240,29 @@ class WithVoters(PlainTest):
                 self.assert_value("new")
                 self.cluster.close()
 
+    def test_a_late_replica_beats_a_copy_that_has_had_no_heartbeat_yet(self) -> None:
+        copy, late = self.form(2, "--repl-ping-replica-period", "3600")
+        link = self.connect(self.primary)
+        for number in range(30):
+            link(f"SET {self.key}{number} value EX 5")
+        expired_at = time.monotonic() + 5
+        self.assertEqual(link(f"SET {self.key} old", "WAIT 2 0"), 2)
+        for node in (self.primary, copy):
+            node.ask("SAVE")
+        copy.stop(signal.SIGKILL)
+        self.assertEqual(link(f"SET {self.key} new", "WAIT 1 0"), 1)
+        late.ask("SAVE")
+        for node in (late, self.primary):
+            node.stop(signal.SIGKILL)
+        # The deletions of these keys raise the offsets of the primary and its copy.
+        time.sleep(max(0, expired_at - time.monotonic()))
+        self.primary.start()
+        until("the primary to serve", lambda: self.primary.fields("CLUSTER", "INFO")["cluster_state"] == "ok")
+        copy.start()
+        until("the copy", lambda: self.cluster.is_online(copy))
+        late.start()
+        self.assert_value("new")
+
     def await_offset(self, replica: PlainNode, offset: int) -> None:
         until("heartbeats", lambda: self.cluster.is_online(replica) and replica.figure("master_repl_offset") > offset)
 
