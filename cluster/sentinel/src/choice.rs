@@ -227,7 +227,13 @@ impl Group {
         let primary = &self.primary;
         // Only a running primary withdraws its report when the other replica is gone.
         let is_outdated = primary.is_outdated && primary.link.is_connected();
-        is_outdated && primary.history.is_some() && replica.history == primary.history
+        // After a start from its AOF a replica has a history of its own.
+        let stored = replica.aof_position.map(|position| position.history);
+        let is_followed = |history: &str| {
+            replica.history.as_deref() == Some(history)
+                || stored.is_some_and(|id| id.as_str() == history)
+        };
+        is_outdated && primary.history.as_deref().is_some_and(is_followed)
     }
 
     /// True if the promotion of this replica could discard many writes that the primary has in its files.

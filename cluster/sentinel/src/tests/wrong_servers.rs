@@ -184,6 +184,20 @@ fn a_copy_of_an_outdated_primary_is_promoted_only_if_that_dies() {
 }
 
 #[test]
+fn a_copy_of_an_outdated_primary_is_known_by_its_aof() {
+    let mut world = alone(IN_GROUP);
+    world.fake(REPLICAS[0]).lines = "slave_aof_position:90@aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n\
+                                     sentinel_group:m\r\n# Keyspace\r\ndb0:keys=1\r\n";
+    world.fake(REPLICAS[1]).priority = 0;
+    world.run(12_000);
+    world.fake(PRIMARY).lines = "master_replid:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n\
+                                 sentinel_group:m\r\nmaster_outdated:1\r\n";
+    world.fake(PRIMARY).errors.insert("PING", "OUTDATED");
+    world.run(5000);
+    assert_eq!(world.primary(), PRIMARY);
+}
+
+#[test]
 fn the_position_of_an_aof_counts_only_in_a_related_history() {
     let related = "slave_aof_position:90@aaaaaaaaaaaaaaaa111111111111111111111111\r\n";
     let unrelated = "slave_aof_position:90@bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb\r\n";
