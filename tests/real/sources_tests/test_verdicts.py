@@ -326,6 +326,15 @@ class Verdicts(NewerTest):
         self.assertEqual(tool(*words, "--replace", "--once")[0], 0)
         self.assertEqual(tool(*words, "--verify")[0], 0)
 
+    def test_hidden_libraries_excuse_no_dictionary_on_the_target(self) -> None:
+        source, target = self.cluster.server(VALKEY), self.cluster.server(DARTER)
+        source.ask("FUNCTION", "LOAD", "#!lua name=library\nredis.register_function('one', function() return 1 end)")
+        source.ask("ACL", "SETUSER", "default", "-function")
+        target.ask("FT.DICTADD", "dictionary", "word")
+        status, text = tool("import", source.address, "--to", target.address, "--replace", "--once")
+        self.assertEqual(status, 3, text)
+        self.assertEqual(target.ask("FT.DICTDUMP", "dictionary"), [])
+
     def test_no_verdict_is_false(self) -> None:
         statuses = collections.Counter()
         for seed in range(FIRST_SEED, FIRST_SEED + RUNS):

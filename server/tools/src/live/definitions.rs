@@ -51,6 +51,8 @@ pub(crate) struct Definitions {
     pub(crate) unread: OrderedSet<String>,
     /// A line for each thing of which the server does not tell whether it exists.
     pub(crate) unknown: OrderedSet<String>,
+    /// True if one of these lines is about indexes, so that there may be further dictionaries.
+    hides_search: bool,
 }
 
 /// The major version in a text such as `7.2.4`.
@@ -69,6 +71,7 @@ impl Definitions {
         }
         holders.retain(|_, count| *count < side.nodes().len());
         all.partial_libraries = holders.keys().cloned().collect();
+        let lines_on_libraries = all.unread.len() + all.unknown.len();
         let loses_indexes = side.is_source() && side.selection.leaves_indexes_behind();
         if side.selection.has_indexes() || loses_indexes {
             // The nodes of a cluster all have the same.
@@ -85,6 +88,7 @@ impl Definitions {
                 all.unread.insert(INDEXES_LEFT_BEHIND.to_owned());
             }
         }
+        all.hides_search = all.unread.len() + all.unknown.len() > lines_on_libraries;
         all.indexes.cold_sort_by_key(|index| index.name.clone());
         Ok(all)
     }
@@ -252,12 +256,10 @@ impl Definitions {
     ) -> Result<Definitions> {
         let mut all = Definitions::read(target, detail)?;
         if target.selection.is_whole() {
-            // A source that hides nothing has no dictionaries, although only the catalog would show them.
-            let hides_nothing =
-                |source: &&Definitions| source.unknown.is_empty() && source.unread.is_empty();
+            // A source that hides nothing of search has no dictionaries, although only the catalog would show them.
             if detail == Detail::Info
                 && target.features.shows_catalog
-                && of_source.iter().all(hides_nothing)
+                && !of_source.iter().any(|source| source.hides_search)
             {
                 all.dictionaries = Definitions::read(target, Detail::Catalog)?.dictionaries;
             }
