@@ -248,7 +248,7 @@ impl Machine {
         let (until, flags) = match cause {
             Cause::Operator { until } => (until.min(end), MessageFlags::FORCED),
             // The primary is alive, and its own vote may be needed.
-            Cause::Failure if self.data.is_ahead => (end, MessageFlags::FORCED),
+            Cause::Failure if self.has_more_than_primary() => (end, MessageFlags::FORCED),
             Cause::Failure | Cause::TakeOver | Cause::Reminder => (end, MessageFlags::empty()),
         };
         self.log(Level::Notice, format!("Requesting votes for epoch {epoch}"));

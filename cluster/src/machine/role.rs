@@ -125,17 +125,30 @@ impl Machine {
         primary.is_some_and(|key| self.data.is_ahead || self.table[key].contact.is_yielding)
     }
 
+    /// The highest offset among the other replicas that report data which the primary has lost.
+    fn offset_of_lost_data(&self) -> Option<u64> {
+        let siblings = self.table.replicas_of(self.me().primary()?);
+        let reporters = siblings.filter(|(_, node)| {
+            node.contact.is_ahead && node.silence(self.now.steady) <= self.settings.node_timeout
+        });
+        reporters.map(|(_, node)| node.offset.0).max()
+    }
+
+    /// True if this replica has data that the primary has lost: by its own comparison, or by that of a replica with no more data.
+    pub(super) fn has_more_than_primary(&self) -> bool {
+        let is_included = |offset| offset <= self.data_offset();
+        self.data.is_ahead || self.offset_of_lost_data().is_some_and(is_included)
+    }
+
     /// True if this replica follows a primary that has lost data which another replica has. Heartbeats and expiries may have raised
     /// its offset beyond that of the other one.
     pub(super) fn has_copied_older_data(&self) -> bool {
         let Some(primary) = self.me().primary().filter(|_| self.data.is_linked) else {
             return false;
         };
-        let has_lost_data = self.table.replicas_of(primary).any(|(_, node)| {
-            node.contact.is_ahead && node.silence(self.now.steady) <= self.settings.node_timeout
-        });
         // After a power cut the stream of the former process may seem open, but the links of the new one have replaced its links.
-        has_lost_data && self.data.received_at >= self.table[primary].contact.unlinked_at
+        self.offset_of_lost_data().is_some()
+            && self.data.received_at >= self.table[primary].contact.unlinked_at
     }
 
     /// True if `key` is this replica's primary, and its offset is still needed.

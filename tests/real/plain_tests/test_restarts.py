@@ -2,15 +2,29 @@
 
 import contextlib
 import itertools
+import os
+import re
 import shutil
 import signal
+import subprocess
 import time
+import unittest
 from collections.abc import Callable, Iterator
 
 from cluster_nodes import DARTER, PATIENCE, until
 from common import A, PlainTest, await_figure
 from plain_nodes import PlainNode
 from resp_link import Link, tag_of
+
+
+@contextlib.contextmanager
+def dropping(port: int) -> Iterator[None]:
+    """Lets no packet reach this port, so that its connection does not notice the end of its peer."""
+    subprocess.run(["nft", f"table ip cut {{ chain arriving {{ type filter hook input priority 0; tcp dport {port} drop; }}; }}"], check=True)
+    try:
+        yield
+    finally:
+        subprocess.run(["nft", "delete table ip cut"], check=True)
 
 
 class StaleReplica(PlainTest):
@@ -262,6 +276,27 @@ class WithVoters(PlainTest):
         until("the copy", lambda: self.cluster.is_online(copy))
         late.start()
         self.assert_value("new")
+
+    @unittest.skipUnless(os.environ.get("DARTER_OWN_NETWORK") == "yes", "needs a network namespace for its firewall rule")
+    def test_a_replica_whose_stream_seems_open_after_a_power_cut_is_not_taken_for_a_copy(self) -> None:
+        stale, newest = self.form(2, "--appendonly", "yes")
+        self.write(self.primary, "old", 2)
+        self.primary.ask("SAVE")
+        self.write(self.primary, "middle", 2)
+        stale.stop(signal.SIGKILL)
+        self.write(self.primary, "new", 1)
+        port = re.search(r" laddr=\S+:(\d+)", newest.ask("CLIENT", "LIST", "TYPE", "master"))[1]
+        with dropping(int(port)):
+            for node in (self.primary, *self.voters):
+                node.stop(signal.SIGKILL)
+            shutil.rmtree(self.primary.folder / "appendonlydir")
+            for node in (self.primary, stale):
+                node.start()
+            until("the stale replica to refuse its primary", lambda: "less data" in stale.log.read_text())
+            self.assertEqual(newest.fields("INFO", "replication")["master_link_status"], "up")
+            for node in self.voters:
+                node.start()
+            self.assert_value("new")
 
     def await_offset(self, replica: PlainNode, offset: int) -> None:
         until("heartbeats", lambda: self.cluster.is_online(replica) and replica.figure("master_repl_offset") > offset)
