@@ -3,6 +3,7 @@
 use super::format::{ValueType, Version};
 use super::payload::{Check, decode, dump, verify};
 use super::values::module_type;
+use engine::hyperloglog;
 use engine::ordered::ColdSort;
 use engine::series::rule::{OpenBucket, Rule};
 use engine::time::UnixMillis;
@@ -117,7 +118,7 @@ fn rows(value: ValueRef<'_>, now: UnixMillis) -> Option<Vec<Row>> {
                 member.element.attributes.to_vec(),
             ]
         })),
-        ValueRef::String(string) => rows.push(vec![string.with_bytes(without_cached_count)]),
+        ValueRef::String(string) => rows.push(vec![string.with_bytes(uniform_string)]),
         ValueRef::Json(_) | ValueRef::Suggestions(_) => {
             rows.push(vec![dump(value, Version::NEWEST, false)])
         }
@@ -125,11 +126,11 @@ fn rows(value: ValueRef<'_>, now: UnixMillis) -> Option<Vec<Row>> {
     Some(rows)
 }
 
-/// PFCOUNT stores its result in the header of a HyperLogLog, and sends no event for that.
-fn without_cached_count(string: &[u8]) -> Vec<u8> {
+/// Makes a HyperLogLog dense, and removes its cached count. PFDEBUG and PFCOUNT change these without an event.
+fn uniform_string(string: &[u8]) -> Vec<u8> {
     let mut bytes = string.to_vec();
-    if let Some(count) = bytes.get_mut(8..16).filter(|_| string.starts_with(b"HYLL")) {
-        count.fill(0);
+    if hyperloglog::make_dense(&mut bytes).is_ok() {
+        hyperloglog::remember(&mut bytes, 0);
     }
     bytes
 }
