@@ -335,6 +335,27 @@ class Verdicts(NewerTest):
         self.assertEqual(status, 3, text)
         self.assertEqual(target.ask("FT.DICTDUMP", "dictionary"), [])
 
+    def test_a_dictionary_without_an_index_is_named_if_the_source_hides_it(self) -> None:
+        source, target = self.cluster.server(DARTER), self.cluster.server(DARTER)
+        source.ask("ACL", "SETUSER", "default", "-_ft.definitions")
+        words = ("import", source.address, "--to", target.address, "--replace", "--once")
+        source.ask("FT.DICTADD", "dictionary", "word")
+        status, text = tool(*words)
+        self.assertEqual((status, "dictionaries" in text), (3, True), text)
+        source.ask("FT.DICTDEL", "dictionary", "word")
+        self.assertEqual(tool(*words)[0], 0)
+
+    def test_hyperloglogs_are_compared_by_their_registers(self) -> None:
+        source, target = self.cluster.server(VALKEY), self.cluster.server(DARTER)
+        words = ("import", source.address, "--to", target.address, "--verify")
+        for node in (source, target):
+            node.ask("PFADD", "visitors", "one", "two")
+        source.ask("PFDEBUG", "TODENSE", "visitors")
+        source.ask("PFCOUNT", "visitors")
+        self.assertEqual(tool(*words)[0], 0)
+        target.ask("PFADD", "visitors", "three")
+        self.assertEqual(tool(*words)[0], 3)
+
     def test_no_verdict_is_false(self) -> None:
         statuses = collections.Counter()
         for seed in range(FIRST_SEED, FIRST_SEED + RUNS):

@@ -60,6 +60,16 @@ fn major(version: &str) -> Option<u64> {
     version.split('.').next()?.parse().ok()
 }
 
+/// For a Darter without indexes, whose dictionaries are then the only memory of search. Other servers don't tell.
+fn may_have_dictionaries(side: &mut Side, node: usize) -> Result<bool> {
+    // `read_target` reads those of a target from its catalog.
+    if !side.features.is_darter || side.features.shows_catalog && !side.is_source() {
+        return Ok(false);
+    }
+    let info = side.info(node, "search")?.unwrap_or_default();
+    Ok(figure(&info, "search_used_memory_indexes") != Some(0))
+}
+
 impl Definitions {
     pub(crate) fn read(side: &mut Side, detail: Detail) -> Result<Definitions> {
         let mut all = Definitions::default();
@@ -175,6 +185,10 @@ impl Definitions {
             Value::Error(why) => return self.note_hidden_indexes(side, node, &why),
             reply => strings(reply)?,
         };
+        if names.is_empty() && may_have_dictionaries(side, node)? {
+            self.unknown
+                .insert("the dictionaries of search, as they can't be listed".to_owned());
+        }
         for name in names {
             self.unknown.insert(UNSHOWN.to_owned());
             let shown = printable(&name);
