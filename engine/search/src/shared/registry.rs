@@ -17,7 +17,7 @@ use super::index::{Access, Delay, Patience, SharedIndex};
 use super::linker::Saved;
 use super::totals::{Chore, Counts, Queue, Totals};
 use crate::index::saved_graph::{self, Chunk, Restoration};
-use crate::schema::{Catalog, Index, Serial};
+use crate::schema::{Catalog, Index, Serial, Version};
 use crate::{Budget, NodeSlots};
 
 /// Number of entries of garbage that are freed at once, and the work of that.
@@ -95,7 +95,8 @@ pub struct Registry {
     /// The edition of the first partition, for cores that hold none.
     current: RwLock<Arc<Edition>>,
     slots: RwLock<Option<Arc<NodeSlots>>>,
-    proposals: Mutex<Vec<Proposal>>,
+    /// By the version of their catalog. One shard may be a whole pipeline ahead of another.
+    proposals: Mutex<OrderedMap<Version, Vec<Proposal>>>,
     /// Parts of saved graphs, until the data is loaded.
     offered: Queue<Chunk>,
     was_used: AtomicBool,
@@ -221,10 +222,10 @@ impl Registry {
         catalog: &Catalog,
         loaded: Option<&Arc<Catalog>>,
     ) -> Arc<Edition> {
-        let mut proposals = self.proposals.lock();
+        let mut by_version = self.proposals.lock();
+        let proposals = by_version.entry(catalog.version()).or_default();
         let is_next = |proposal: &Proposal| {
             !proposal.takers.contains(partition.0.into())
-                && proposal.edition.catalog.version() == catalog.version()
                 && proposal.loaded.as_ref().map(Weak::as_ptr) == loaded.map(Arc::as_ptr)
         };
         let at = proposals.iter().position(is_next).unwrap_or_else(|| {
@@ -236,10 +237,14 @@ impl Registry {
             proposals.len() - 1
         });
         proposals[at].takers.insert(partition.0.into());
-        match proposals[at].takers.len() < partitions.into() {
-            true => proposals[at].edition.clone(),
-            false => proposals.remove(at).edition,
+        if proposals[at].takers.len() < partitions.into() {
+            return proposals[at].edition.clone();
         }
+        let edition = proposals.remove(at).edition;
+        if proposals.is_empty() {
+            by_version.remove(&catalog.version());
+        }
+        edition
     }
 
     fn make_edition(&self, old: &Edition, catalog: &Catalog, partitions: u16) -> Edition {
@@ -274,7 +279,10 @@ impl Registry {
                 .as_ref()
                 .is_none_or(|loaded| loaded.strong_count() > 0)
         };
-        self.proposals.lock().retain(is_awaited);
+        self.proposals.lock().retain(|_, proposals| {
+            proposals.retain(is_awaited);
+            !proposals.is_empty()
+        });
     }
 
     /// True if [`Registry::apply_some`] may have something to do.
