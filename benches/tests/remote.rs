@@ -7,11 +7,17 @@ use std::process::Command;
 
 /// `load` with Darter and these options.
 fn load(options: &str) -> Command {
+    load_with("", options)
+}
+
+/// As [`load`], with options for Darter, too.
+fn load_with(darter_options: &str, options: &str) -> Command {
     let program = Path::new(env!("CARGO_BIN_EXE_load"));
     let release = program.with_file_name("../release/darter");
     let darter = std::env::var("DARTER").unwrap_or_else(|_| release.display().to_string());
     let mut command = Command::new(program);
-    command.args(["--server", &format!("darter={darter}")]);
+    let server = format!("darter={darter} {darter_options}");
+    command.args(["--server", server.trim_end()]);
     command.args("--format markdown --rounds 1 --keys 100 --io-threads 1 --shards 2".split(' '));
     command.args(options.split(' '));
     command
@@ -116,7 +122,9 @@ fn soak_forwarding_is_compared_with_twemproxy() {
 #[test]
 #[ignore = "starts servers under valgrind"]
 fn soak_cache_lines_pass_only_between_several_shards() {
-    let text = output(&mut load("--scenario counts --seconds 1 --row getset16"));
+    // By itself the server takes the second core only if the machine has time for it.
+    let scenario = "--scenario counts --seconds 1 --row getset16";
+    let text = output(&mut load_with("--serving-cores 2", scenario));
     let count = |name| figures(&text, &format!("GET and SET, pipelines of 16: {name}"));
     let (lines, instructions) = (count("shared cache lines"), count("instructions"));
     assert!(lines[0] < 0.1 && lines[1] > 0.1, "{text}");
