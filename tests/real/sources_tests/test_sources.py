@@ -1,6 +1,7 @@
 """The tools harm no source, and find it in each form in which people run one."""
 
 import random
+import re
 import signal
 import subprocess
 
@@ -197,6 +198,8 @@ class Harm(ImportTest):
             replica = self.follow(program, source)
             until("a good replica", lambda: figure(source, "min_slaves_good_slaves"))
             self.record(source)
+            # Redis ends a transfer after the tool has its snapshot. Until then it has no good replica, and is yet to count the link.
+            until("the end of the transfer", lambda: not re.search("state=(?!online)", source.ask("INFO", "replication")))
             replica.stop()
             until("no good replica", lambda: figure(source, "min_slaves_good_slaves") == 0)
             self.assertRaisesRegex(ReplyError, "NOREPLICAS", source.ask, "SET", "a", 1)
