@@ -148,7 +148,7 @@ impl Machine {
         };
         // After a power cut the stream of the former process may seem open, but the links of the new one have replaced its links.
         self.offset_of_lost_data().is_some()
-            && self.data.received_at >= self.table[primary].contact.unlinked_at
+            && self.data.received_at > self.table[primary].contact.unlinked_at
     }
 
     /// True if `key` is this replica's primary, and its offset is still needed.
