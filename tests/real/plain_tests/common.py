@@ -1,9 +1,7 @@
 """The base of all tests, a client that never retries, and writers that check order and uniqueness."""
 
 import contextlib
-import os
 import shlex
-import signal
 import socket
 import threading
 import unittest
@@ -98,16 +96,6 @@ def forwarding(node: PlainNode, commands: int) -> Iterator[None]:
     before = node.figure("total_forwarded_commands")
     yield
     until("forwarded commands", lambda: node.figure("total_forwarded_commands") >= before + commands)
-
-
-@contextlib.contextmanager
-def frozen(node: PlainNode) -> Iterator[None]:
-    node.process.send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
-    try:
-        yield
-    finally:
-        node.process.send_signal(signal.SIGCONT)
 
 
 class Writer(threading.Thread):

@@ -9,7 +9,8 @@ import socket
 import time
 
 from cluster_nodes import DARTER, PATIENCE, Node, open_slot, until
-from common import THIRDS, A, B, Balancer, C, Client, PlainTest, await_figure, await_writes, forwarding, frozen, writing
+from common import THIRDS, A, B, Balancer, C, Client, PlainTest, await_figure, await_writes, forwarding, writing
+from outages import frozen
 from resp_link import tag_of
 
 ROUNDS = int(os.environ.get("PLAIN_ROUNDS", 1))

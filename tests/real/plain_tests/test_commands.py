@@ -9,7 +9,8 @@ import socket
 import subprocess
 
 from cluster_nodes import DARTER, PATIENCE, TARGET, until
-from common import A, B, C, Client, PlainTest, await_figure, encode, forwarding, frozen
+from common import A, B, C, Client, PlainTest, await_figure, encode, forwarding
+from outages import frozen
 from plain_nodes import Servers
 from resp_link import tag_of
 

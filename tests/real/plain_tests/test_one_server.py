@@ -15,7 +15,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster_nodes import DARTER, PATIENCE, open_slot, until
-from common import THIRDS, A, B, C, Client, PlainTest, await_figure, forwarding, frozen
+from common import THIRDS, A, B, C, Client, PlainTest, await_figure, forwarding
+from outages import frozen
 
 # `@` stands for a hash tag, and `#` for a number.
 STEPS = """

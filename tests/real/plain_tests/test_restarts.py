@@ -2,29 +2,21 @@
 
 import contextlib
 import itertools
-import os
 import re
 import shutil
 import signal
-import subprocess
 import time
-import unittest
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 from cluster_nodes import DARTER, PATIENCE, until
 from common import A, PlainTest, await_figure
+from outages import frozen, needs_firewall, unreachable
 from plain_nodes import PlainNode
 from resp_link import Link, tag_of
 
 
-@contextlib.contextmanager
-def dropping(port: int) -> Iterator[None]:
-    """Lets no packet reach this port, so that its connection does not notice the end of its peer."""
-    subprocess.run(["nft", f"table ip cut {{ chain arriving {{ type filter hook input priority 0; tcp dport {port} drop; }}; }}"], check=True)
-    try:
-        yield
-    finally:
-        subprocess.run(["nft", "delete table ip cut"], check=True)
+def await_service(node: PlainNode) -> None:
+    until(f"{node} to serve", lambda: node.fields("CLUSTER", "INFO")["cluster_state"] == "ok")
 
 
 class StaleReplica(PlainTest):
@@ -110,9 +102,6 @@ class NewerReplica(PlainTest):
         for node in self.cluster.nodes:
             self.assertEqual(self.connect(node)(f"GET {A}"), value)
 
-    def await_service(self) -> None:
-        until("the primary to serve", lambda: self.primary.fields("CLUSTER", "INFO")["cluster_state"] == "ok")
-
     def restart(self, is_replica_late: bool) -> None:
         self.replica.stop(signal.SIGKILL)
         self.primary.stop(signal.SIGKILL)
@@ -120,7 +109,7 @@ class NewerReplica(PlainTest):
             self.replica.start()
         self.primary.start()
         if is_replica_late:
-            self.await_service()
+            await_service(self.primary)
             self.replica.start()
 
     def try_all_orders(self, replica_has_aof: bool) -> None:
@@ -167,7 +156,7 @@ class NewerReplica(PlainTest):
         self.primary.stop(signal.SIGTERM)
         self.primary.options = [*self.primary.options, "--appendonly", "yes"]
         self.primary.start()
-        self.await_service()
+        await_service(self.primary)
         self.primary.ask("SET", A, "new")
         self.primary.ask("SAVE")
         self.primary.stop(signal.SIGKILL)
@@ -224,10 +213,10 @@ class WithVoters(PlainTest):
                 shutil.rmtree(self.primary.folder / "appendonlydir")
                 self.primary.options += ["--appendonly", "no"]
                 time.sleep(1)
-                with self.frozen(replica) if is_replica_late else contextlib.nullcontext():
+                with frozen(replica) if is_replica_late else contextlib.nullcontext():
                     self.primary.start()
                     if is_replica_late:
-                        until("the primary to serve", lambda: self.primary.fields("CLUSTER", "INFO")["cluster_state"] == "ok")
+                        await_service(self.primary)
                 self.assert_value("new")
                 self.cluster.close()
 
@@ -271,13 +260,13 @@ class WithVoters(PlainTest):
         # The deletions of these keys raise the offsets of the primary and its copy.
         time.sleep(max(0, expired_at - time.monotonic()))
         self.primary.start()
-        until("the primary to serve", lambda: self.primary.fields("CLUSTER", "INFO")["cluster_state"] == "ok")
+        await_service(self.primary)
         copy.start()
         until("the copy", lambda: self.cluster.is_online(copy))
         late.start()
         self.assert_value("new")
 
-    @unittest.skipUnless(os.environ.get("DARTER_OWN_NETWORK") == "yes", "needs a network namespace for its firewall rule")
+    @needs_firewall
     def test_a_replica_whose_stream_seems_open_after_a_power_cut_is_not_taken_for_a_copy(self) -> None:
         stale, newest = self.form(2, "--appendonly", "yes")
         self.write(self.primary, "old", 2)
@@ -286,7 +275,7 @@ class WithVoters(PlainTest):
         stale.stop(signal.SIGKILL)
         self.write(self.primary, "new", 1)
         port = re.search(r" laddr=\S+:(\d+)", newest.ask("CLIENT", "LIST", "TYPE", "master"))[1]
-        with dropping(int(port)):
+        with unreachable(int(port)):
             for node in (self.primary, *self.voters):
                 node.stop(signal.SIGKILL)
             shutil.rmtree(self.primary.folder / "appendonlydir")
@@ -300,14 +289,6 @@ class WithVoters(PlainTest):
 
     def await_offset(self, replica: PlainNode, offset: int) -> None:
         until("heartbeats", lambda: self.cluster.is_online(replica) and replica.figure("master_repl_offset") > offset)
-
-    @contextlib.contextmanager
-    def frozen(self, node: PlainNode) -> Iterator[None]:
-        node.process.send_signal(signal.SIGSTOP)
-        try:
-            yield
-        finally:
-            node.process.send_signal(signal.SIGCONT)
 
     def restart_twice(self, replica: PlainNode, before_stop: Callable[[], object]) -> None:
         """All nodes die, and the primary loses its AOF. It and its replica run for a while without the voters, and then with them."""
@@ -388,7 +369,7 @@ class WithVoters(PlainTest):
         self.write(self.primary, "discarded" * 1000, 0)
         self.primary.stop(signal.SIGKILL)
         until("a failover", lambda: witness.primary_port() == successor.port and self.cluster.is_online(witness))
-        until("the successor to serve", lambda: successor.fields("CLUSTER", "INFO")["cluster_state"] == "ok")
+        await_service(successor)
         witness.set("cluster-replica-no-failover", "no")
         self.write(successor, "new", 1)
         successor.stop(signal.SIGKILL)

@@ -6,7 +6,8 @@ import socket
 import time
 
 from cluster_nodes import DARTER, PATIENCE, open_slot, until
-from common import THIRDS, A, Client, PlainTest, await_figure, forwarding, frozen
+from common import THIRDS, A, Client, PlainTest, await_figure, forwarding
+from outages import frozen
 from resp_link import ReplyError, tag_of
 
 
