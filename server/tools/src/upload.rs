@@ -47,6 +47,8 @@ pub(super) struct Upload {
     replaces: bool,
     /// All primaries so far, by their run IDs.
     receivers: OrderedMap<String, Receiver>,
+    /// The run IDs of those that were meant to have keys.
+    owners: OrderedSet<String>,
     batch: Vec<Entry>,
     batch_bytes: usize,
     /// The libraries so far. The files of a cluster's nodes all have the same.
@@ -160,6 +162,7 @@ impl Upload {
             locator,
             replaces,
             receivers: OrderedMap::new(),
+            owners: OrderedSet::new(),
             batch: Vec::new(),
             batch_bytes: 0,
             libraries: Vec::new(),
@@ -200,6 +203,7 @@ impl Upload {
                     evicted: figure(&stats, "evicted_keys"),
                 });
         }
+        self.owners.extend(self.target.owner_ids());
         Ok(())
     }
 
@@ -241,7 +245,7 @@ impl Upload {
         for what in self.examine(snapshot, progress)? {
             progress.say(format_args!("Not restored: {what}"));
         }
-        self.send(snapshot, progress)
+        Ok(self.send(&[snapshot], progress)?.iter().sum())
     }
 
     /// Checks each value of a snapshot, and that the server has its databases. Returns a line for each kind of data that is left out.
@@ -338,13 +342,19 @@ impl Upload {
         Ok(())
     }
 
-    /// Sends a snapshot that was examined. Returns the number of its keys.
+    /// Sends snapshots that were examined. Returns the number of keys of each.
     pub(super) fn send(
         &mut self,
-        snapshot: Snapshot<'_>,
+        snapshots: &[Snapshot<'_>],
         progress: &mut ProgressLine,
-    ) -> Result<u64, String> {
-        self.send_to_lasting_primaries(snapshot, progress)
+    ) -> Result<Vec<u64>, String> {
+        if self.target.is_plain_port() {
+            progress.say(format_args!(
+                "{} is a plain-port, which hides whether other servers fail over or evict keys. At its main port the tool checks that",
+                self.locator.endpoint
+            ));
+        }
+        self.send_to_lasting_primaries(snapshots, progress)
             .map_err(|why| {
                 format!(
                     "{}. Only a part is restored: mend that, and repeat with --replace",
@@ -353,28 +363,42 @@ impl Upload {
             })
     }
 
+    /// A replica that takes over may be behind by any number of snapshots, so all of them are sent again then.
     fn send_to_lasting_primaries(
         &mut self,
-        snapshot: Snapshot<'_>,
+        snapshots: &[Snapshot<'_>],
         progress: &mut ProgressLine,
-    ) -> Result<u64, String> {
+    ) -> Result<Vec<u64>, String> {
         for _ in 0..MAX_FAILOVERS {
-            let keys = self.send_records(snapshot, progress)?;
-            // This finds the successor of a primary that has not yet heard of its replacement.
-            self.persist(Side::check_roles)?;
-            let mut are_primaries = self.target.is_cluster() || self.receivers.len() == 1;
-            for receiver in self.receivers.values() {
-                are_primaries &= receiver.check(&self.locator.endpoint.credentials)?;
+            let mut keys = Vec::new();
+            for &snapshot in snapshots {
+                let sent = self.send_records(snapshot, progress);
+                keys.push(sent.map_err(|why| match snapshots {
+                    [_] => why,
+                    _ => format!("{}: {why}", snapshot.path.display()),
+                })?);
             }
-            if are_primaries {
+            if self.have_primaries_lasted()? {
                 return Ok(keys);
             }
             progress.say("A primary was replaced, and may have taken its last writes with it. All keys are sent again");
             self.replaces = true;
             self.receivers.clear();
+            self.owners.clear();
             self.note_receivers()?;
         }
         Err(format!("{} keeps failing over", self.locator.endpoint))
+    }
+
+    /// False if a server that got keys was replaced. Fails if one has lost keys otherwise.
+    fn have_primaries_lasted(&mut self) -> Result<bool, String> {
+        // This finds the successor of a primary that has not yet heard of its replacement.
+        self.persist(|target| target.check_roles().and_then(|()| target.check_owners()))?;
+        let mut have_lasted = self.owners == self.target.owner_ids();
+        for receiver in self.receivers.values() {
+            have_lasted &= receiver.check(&self.locator.endpoint.credentials)?;
+        }
+        Ok(have_lasted)
     }
 
     fn send_records(

@@ -166,8 +166,11 @@ class Import(subprocess.Popen):
         until(f"'{text}' in {self.log}", lambda: self.poll() is not None or self.log.read_text().count(text) >= times)
         assert self.log.read_text().count(text) >= times, f"no '{text}' in: {self.log.read_text()}"
 
-    def switch(self) -> int:
+    def request_switch(self) -> None:
         self.send_signal(signal.SIGUSR1)
+
+    def switch(self) -> int:
+        self.request_switch()
         return self.wait(PATIENCE)
 
     def peak_mib(self) -> int:

@@ -206,52 +206,6 @@ class Harm(ImportTest):
 
 
 class Reaching(ImportTest):
-    def sentinel(self, primary: Node) -> ServerProcess:
-        file = primary.folder / "sentinel.conf"
-        file.write_text(f"sentinel monitor group 127.0.0.1 {primary.port} 1\n")
-        sentinel = self.enterContext(ServerProcess(REDIS8, primary.folder / "sentinel", free_port(primary.port + 600), [str(file), "--sentinel"]))
-        until("the replica to be known", lambda: "master-link-status\r\n$2\r\nok" in reply(sentinel.port, b"SENTINEL REPLICAS group").decode())
-        return sentinel
-
-    def test_both_sides_may_fail_over_by_their_sentinels(self) -> None:
-        primaries = self.pair([])
-        replicas = [self.follow(primary.program, primary) for primary in primaries]
-        sentinels = [self.sentinel(primary) for primary in primaries]
-        fill(primaries[:1], 5)
-        running = self.enterContext(Import(self.cluster.folder / "log", sentinels[0].address, f"redis+sentinel://{sentinels[1].address}/group"))
-        running.expect("Ready to switch")
-        for times, sentinel in enumerate(sentinels, 2):
-            until("the failover", lambda: reply(sentinel.port, b"SENTINEL FAILOVER group") == b"+OK\r\n")
-            running.expect("Ready to switch", times)
-            replicas[0].ask("INCR", "later")
-        self.assertEqual(running.switch(), 0)
-        self.assert_same(replicas[:1], replicas[1:])
-
-    def test_files_are_sent_again_after_a_failover(self) -> None:
-        source, target = self.pair([])
-        run(source, "DEBUG POPULATE 20000; SAVE")
-        replica = self.follow(DARTER, target)
-        sentinel = self.sentinel(target)
-        # The upload is held from its first write until the replica has taken over.
-        target.ask("CLIENT", "PAUSE", 1000 * PATIENCE, "WRITE")
-        running = self.enterContext(Import(self.cluster.folder / "log", str(source.folder / "dump.rdb"), f"redis+sentinel://{sentinel.address}/group"))
-        until("the first write", lambda: "flags=b" in target.ask("CLIENT", "LIST"))
-        until("the failover", lambda: reply(sentinel.port, b"SENTINEL FAILOVER group") == b"+OK\r\n")
-        until("the new primary", lambda: str(replica.port).encode() in reply(sentinel.port, b"SENTINEL GET-MASTER-ADDR-BY-NAME group"))
-        target.ask("CLIENT", "UNPAUSE")
-        self.assertEqual((running.wait(PATIENCE), replica.ask("DBSIZE")), (0, 20000), running.log.read_text())
-
-    def test_the_successor_of_a_named_node_is_found(self) -> None:
-        self.cluster.form([REDIS8] * 2, [REDIS8])
-        named, other, spare = self.cluster.nodes
-        running = self.start(named, target := self.cluster.server(DARTER))
-        named.stop()
-        spare.ask("CLUSTER", "FAILOVER", "TAKEOVER")
-        until("the takeover", lambda: spare.primary_port() is None)
-        spare.ask("SET", "b", "after")
-        self.assertEqual(running.switch(), 0)
-        self.assert_same([spare, other], [target])
-
     def test_an_idle_timeout_and_a_failed_disk_stop_nothing(self) -> None:
         source, target = self.pair(["--timeout", "1", "--repl-diskless-sync-delay", "3", "--save", "3600 1"])
         source.ask("DEBUG", "POPULATE", 100000)

@@ -46,18 +46,18 @@ pub(super) fn run(
         .clone()
         .map(Place::for_reading)
         .collect::<Result<Vec<_>, _>>()?;
-    let snapshots = paths.zip(&places).map(|(path, place)| Snapshot {
+    let snapshots = Vec::from_iter(paths.zip(&places).map(|(path, place)| Snapshot {
         disk: place.disk(),
         path,
         drops_missing_types: true,
-    });
+    }));
     let mut upload = Upload::begin(target, selection, arguments.replace)?;
     if places.len() > 1 {
         upload.expect_several_files();
     }
     let mut progress = ProgressLine::new();
     let mut status = ExitCode::SUCCESS;
-    for snapshot in snapshots.clone() {
+    for &snapshot in &snapshots {
         let path = snapshot.path.display();
         if snapshot
             .disk
@@ -76,11 +76,9 @@ pub(super) fn run(
             status = ExitCode::from(DIFFERENT);
         }
     }
-    for snapshot in snapshots {
+    let keys = upload.send(&snapshots, &mut progress)?;
+    for (snapshot, keys) in snapshots.iter().zip(keys) {
         let path = snapshot.path.display();
-        let keys = upload
-            .send(snapshot, &mut progress)
-            .map_err(|why| format!("{path}: {why}"))?;
         progress.say(format_args!(
             "{path}: imported to {}, keys: {keys}",
             arguments.to

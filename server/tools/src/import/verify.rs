@@ -56,6 +56,7 @@ pub(super) fn run(mut source: Side, mut target: Side) -> Result<ExitCode> {
         (&mut source, "source", source_counters),
         (&mut target, "target", target_counters),
     ] {
+        side.check_roles()?;
         side.check_layout()?;
         let now = earlier.read_again(side)?;
         let writes = now.writes_since(&earlier).join(", ").to_uppercase();

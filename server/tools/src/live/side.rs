@@ -197,7 +197,7 @@ impl Side {
 
     /// Prepares a side whose keys are read, at most at this rate.
     pub(crate) fn for_reading(mut self, rate: Option<NonZeroU32>) -> Result<Side> {
-        if matches!(self.routing, Routing::PlainPort) {
+        if self.is_plain_port() {
             let address = self.address(0);
             return Err(Trouble::Final(format!(
                 "{address} is a plain-port: use the server's main port"
@@ -326,6 +326,15 @@ impl Side {
             .collect()
     }
 
+    /// As [`Side::run_ids`], without the nodes of a cluster that have no slots.
+    pub(crate) fn owner_ids(&self) -> OrderedSet<String> {
+        let has_slots = |node: &usize| self.slots(*node).is_none_or(|slots| !slots.is_empty());
+        let owners = self.nodes().filter(has_slots);
+        owners
+            .filter_map(|node| Some(self.identity(node)?.run_id.clone()))
+            .collect()
+    }
+
     /// The slots of a node. None if the side is no cluster.
     pub(crate) fn slots(&self, node: usize) -> Option<&SlotSet> {
         match &self.routing {
@@ -340,6 +349,10 @@ impl Side {
 
     pub(crate) fn is_cluster(&self) -> bool {
         matches!(self.routing, Routing::Cluster { .. })
+    }
+
+    pub(crate) fn is_plain_port(&self) -> bool {
+        matches!(self.routing, Routing::PlainPort)
     }
 
     pub(crate) fn is_pool(&self) -> bool {
@@ -426,6 +439,30 @@ impl Side {
             if now.is_moving == Some(true) || !now.has_same_owners(layout) {
                 return Err(Trouble::Unsettled(format!(
                     "slots change their owners in the cluster of {endpoint}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if a node knows that another has lost all its slots, which that one may not have heard. Unlike [`Side::check_layout`],
+    /// it lets slots move.
+    pub(crate) fn check_owners(&mut self) -> Result<()> {
+        self.settle()?;
+        let Routing::Cluster { layout, .. } = &self.routing else {
+            return Ok(());
+        };
+        for (Node { client, .. }, primary) in self.nodes.iter_mut().zip(&layout.primaries) {
+            // It may be a replaced one, whose view is outdated.
+            if primary.slots.is_empty() {
+                continue;
+            }
+            let now = Layout::read(client, &self.locators[0].endpoint.credentials)?.required()?;
+            if let Some(former) = layout.owner_missing_from(&now) {
+                return Err(Trouble::Unsettled(format!(
+                    "{} knows {} as no owner of slots",
+                    client.address(),
+                    former.address
                 )));
             }
         }

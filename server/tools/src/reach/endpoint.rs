@@ -3,7 +3,7 @@
 use super::client::{Client, Credentials, Password, PasswordSource};
 use super::identity::{Mode, SILENCE};
 use super::location::{Address, Location};
-use super::sentinel;
+use super::sentinel::{self, Opinion};
 use super::tls::TlsArguments;
 use std::fmt;
 use std::net::IpAddr;
@@ -115,7 +115,7 @@ impl Endpoint {
                 Err(why) => return Err(format!("{address}: {why}")),
             }
         }
-        let mut client = Client::connect(&self.ask_sentinels()?, &self.credentials)?;
+        let mut client = Client::connect(&self.ask_sentinels()?.primary, &self.credentials)?;
         Ok(Reached {
             mode: Mode::of(&mut client)?,
             client,
@@ -123,9 +123,9 @@ impl Endpoint {
         })
     }
 
-    /// The address of the primary, for an endpoint whose addresses are those of Sentinels.
-    pub(super) fn ask_sentinels(&self) -> Result<Address, String> {
-        sentinel::primary(&self.location, &self.credentials)
+    /// Asks for the primary, at an endpoint whose addresses are those of Sentinels.
+    pub(super) fn ask_sentinels(&self) -> Result<Opinion, String> {
+        sentinel::newest_opinion(&self.location, &self.credentials)
     }
 }
 

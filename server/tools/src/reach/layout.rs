@@ -28,6 +28,13 @@ pub(crate) struct Owner {
     pub(crate) slots: SlotSet,
 }
 
+impl Owner {
+    /// A node may not know its own address, and each node may call another by a different one.
+    fn is_same_node(&self, other: &Owner) -> bool {
+        self.id == other.id && (self.id.is_some() || self.address == other.address)
+    }
+}
+
 /// Reads a node in a reply to CLUSTER SLOTS. A node that does not know its own host is at that of `asked`.
 fn node_of(entry: &Value, asked: &Address) -> Option<Owner> {
     let Value::Array(parts) = entry else {
@@ -128,27 +135,26 @@ impl Layout {
         }
     }
 
+    /// The primaries that have slots.
+    fn owners(&self) -> impl Iterator<Item = &Owner> {
+        self.primaries
+            .iter()
+            .filter(|owner| !owner.slots.is_empty())
+    }
+
     /// True if both have the same nodes as the owners of all slots.
     pub(crate) fn has_same_owners(&self, other: &Layout) -> bool {
-        let is_same = |one: &Owner, other: &Owner| {
-            // A node may not know its own address, and each node may call another by a different one.
-            one.slots == other.slots
-                && one.id == other.id
-                && (one.id.is_some() || one.address == other.address)
-        };
-        let [ones, others] = [self, other].map(|layout| {
-            Vec::from_iter(
-                layout
-                    .primaries
-                    .iter()
-                    .filter(|owner| !owner.slots.is_empty()),
-            )
-        });
-        ones.len() == others.len()
-            && ones
-                .iter()
-                .zip(others)
-                .all(|(one, other)| is_same(one, other))
+        self.owners().count() == other.owners().count()
+            && self
+                .owners()
+                .zip(other.owners())
+                .all(|(one, other)| one.slots == other.slots && one.is_same_node(other))
+    }
+
+    /// A primary that has slots here, and none in the other layout.
+    pub(crate) fn owner_missing_from(&self, other: &Layout) -> Option<&Owner> {
+        self.owners()
+            .find(|own| !other.owners().any(|owner| owner.is_same_node(own)))
     }
 
     /// The first slot without an owner.

@@ -7,6 +7,7 @@ use super::identity::{Identity, Mode, Role, SILENCE, is_plain_port, only_primary
 use super::layout::Layout;
 use super::location::Address;
 use super::nodes::reach_node;
+use super::sentinel::Failover;
 use super::{Answer, Result, Trouble};
 use crate::complain;
 use std::cell::RefCell;
@@ -204,19 +205,24 @@ impl Locator {
         }
         match &mut *self.known.borrow_mut() {
             Known::Single { replicas, .. } => *replicas = server.replicas,
-            // A primary learns only seconds later that it was replaced.
-            Known::Watched
-                if self
-                    .endpoint
-                    .ask_sentinels()
-                    .is_ok_and(|primary| primary != *address) =>
-            {
-                return Err(Trouble::Unsettled(format!(
-                    "the Sentinels have replaced {address}"
-                )));
-            }
-            _ => {}
+            Known::Watched => self.confirm_by_sentinels(address)?,
+            Known::Nothing | Known::Cluster { .. } => {}
         }
         Ok(())
+    }
+
+    /// A primary learns only seconds later that it was replaced.
+    fn confirm_by_sentinels(&self, address: &Address) -> Result<()> {
+        let doubt = match self.endpoint.ask_sentinels() {
+            Ok(opinion) if opinion.primary != *address => {
+                format!("the Sentinels have replaced {address}")
+            }
+            Ok(opinion) if opinion.failover == Failover::Begun => {
+                format!("the Sentinels are replacing {address}")
+            }
+            Ok(_) => return Ok(()),
+            Err(why) => format!("no Sentinel confirms that {address} is still the primary: {why}"),
+        };
+        Err(Trouble::Unsettled(doubt))
     }
 }

@@ -3,7 +3,7 @@
 use super::client::{Client, Credentials, Password, PasswordSource};
 use super::identity::Mode;
 use super::location::{Address, Location};
-use super::reply::{elements, number, printable, word};
+use super::reply::{bytes, elements, fixed, number, printable, word};
 use data::resp::value::Value;
 use std::time::Duration;
 
@@ -45,10 +45,33 @@ pub(super) fn answers_at(address: &Address, of_servers: &Credentials) -> bool {
 }
 
 /// The primary as one Sentinel knows it.
-struct Opinion {
+pub(super) struct Opinion {
     /// A higher one is newer.
     epoch: i64,
-    primary: Address,
+    pub(super) failover: Failover,
+    pub(super) primary: Address,
+}
+
+/// The progress of a failover that a Sentinel leads. Within an epoch, a later state is newer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Failover {
+    None,
+    /// A replica may have left the primary, although the Sentinel has not seen that yet.
+    Begun,
+    Promoted,
+}
+
+fn address_of(host: &[u8], port: i64) -> Option<Address> {
+    Some(Address::Tcp(printable(host), port.try_into().ok()?))
+}
+
+/// The primary that a Sentinel gives to clients. Its description of the group has the old one until all replicas are reconfigured.
+fn primary_for_clients(sentinel: &mut Client, group: &[u8]) -> Result<Address, String> {
+    let question: [&[u8]; 3] = [b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", group];
+    let [host, port] = fixed(sentinel.ask(&question)?)?;
+    let (host, port) = (bytes(host)?, printable(&bytes(port)?));
+    let address = port.parse().ok().and_then(|port| address_of(&host, port));
+    address.ok_or_else(|| format!("{} names no primary", sentinel.address()))
 }
 
 fn ask(
@@ -56,7 +79,8 @@ fn ask(
     group: Option<&str>,
     credentials: &Credentials,
 ) -> Result<Opinion, String> {
-    let groups = connect(sentinel, credentials)?.list(&["SENTINEL", "MASTERS"])?;
+    let mut client = connect(sentinel, credentials)?;
+    let groups = client.list(&["SENTINEL", "MASTERS"])?;
     let groups = groups
         .into_iter()
         .map(elements)
@@ -72,26 +96,36 @@ fn ask(
             names.join(", ")
         ));
     };
-    let opinion = || {
-        Some(Opinion {
-            epoch: number(fields, "config-epoch").unwrap_or(0),
-            primary: Address::Tcp(
-                printable(&word(fields, "ip")?),
-                number(fields, "port")?.try_into().ok()?,
-            ),
-        })
+    let described = || address_of(&word(fields, "ip")?, number(fields, "port")?);
+    let mut opinion = Opinion {
+        epoch: number(fields, "config-epoch").unwrap_or(0),
+        failover: Failover::None,
+        primary: described().ok_or_else(|| format!("{sentinel} names no primary"))?,
     };
-    opinion().ok_or_else(|| format!("{sentinel} names no primary"))
+    let flags = printable(&word(fields, "flags").unwrap_or_default());
+    if flags.split(',').any(|flag| flag == "failover_in_progress") {
+        let primary = primary_for_clients(&mut client, &word(fields, "name").unwrap_or_default())?;
+        opinion.failover = if primary == opinion.primary {
+            Failover::Begun
+        } else {
+            Failover::Promoted
+        };
+        opinion.primary = primary;
+    }
+    Ok(opinion)
 }
 
-/// The primary of the newest configuration among the Sentinels that answer.
-pub(super) fn primary(location: &Location, credentials: &Credentials) -> Result<Address, String> {
+/// The newest opinion among the Sentinels that answer.
+pub(super) fn newest_opinion(
+    location: &Location,
+    credentials: &Credentials,
+) -> Result<Opinion, String> {
     let mut failure = String::new();
     let opinions = location.addresses.iter().filter_map(|sentinel| {
         ask(sentinel, location.group.as_deref(), credentials)
             .map_err(|why| failure = why)
             .ok()
     });
-    let newest = opinions.max_by_key(|opinion| opinion.epoch);
-    newest.map(|opinion| opinion.primary).ok_or(failure)
+    let newest = opinions.max_by_key(|opinion| (opinion.epoch, opinion.failover));
+    newest.ok_or(failure)
 }
