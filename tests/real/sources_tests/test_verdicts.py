@@ -337,13 +337,15 @@ class Verdicts(NewerTest):
 
     def test_a_dictionary_without_an_index_is_named_if_the_source_hides_it(self) -> None:
         source, target = self.cluster.server(DARTER), self.cluster.server(DARTER)
-        source.ask("ACL", "SETUSER", "default", "-_ft.definitions")
         words = ("import", source.address, "--to", target.address, "--replace", "--once")
-        source.ask("FT.DICTADD", "dictionary", "word")
-        status, text = tool(*words)
-        self.assertEqual((status, "dictionaries" in text), (3, True), text)
-        source.ask("FT.DICTDEL", "dictionary", "word")
-        self.assertEqual(tool(*words)[0], 0)
+        for further_denial in ("-_ft.definitions", "-ft._list", "-info"):
+            with self.subTest(further_denial=further_denial):
+                source.ask("ACL", "SETUSER", "default", further_denial)
+                source.ask("FT.DICTADD", "dictionary", "word")
+                status, text = tool(*words)
+                self.assertEqual((status, "search" in text), (3, True), text)
+                source.ask("FT.DICTDEL", "dictionary", "word")
+                self.assertEqual(tool(*words)[0], 3 if further_denial == "-info" else 0)
 
     def test_hyperloglogs_are_compared_by_their_registers(self) -> None:
         source, target = self.cluster.server(VALKEY), self.cluster.server(DARTER)

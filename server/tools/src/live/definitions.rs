@@ -60,19 +60,9 @@ fn major(version: &str) -> Option<u64> {
     version.split('.').next()?.parse().ok()
 }
 
-/// For a Darter without indexes, whose dictionaries are then the only memory of search. Other servers don't tell.
-fn may_have_dictionaries(side: &mut Side, node: usize) -> Result<bool> {
-    // `read_target` reads those of a target from its catalog.
-    if !side.features.is_darter || side.features.shows_catalog && !side.is_source() {
-        return Ok(false);
-    }
-    let info = side.info(node, "search")?.unwrap_or_default();
-    Ok(figure(&info, "search_used_memory_indexes") != Some(0))
-}
-
 impl Definitions {
     pub(crate) fn read(side: &mut Side, detail: Detail) -> Result<Definitions> {
-        let mut all = Definitions::default();
+        let mut all = Definitions::of_search(side, detail)?;
         let mut holders = OrderedMap::<Vec<u8>, usize>::new();
         for node in side.nodes() {
             for name in all.read_libraries(side, node)? {
@@ -81,7 +71,12 @@ impl Definitions {
         }
         holders.retain(|_, count| *count < side.nodes().len());
         all.partial_libraries = holders.keys().cloned().collect();
-        let lines_on_libraries = all.unread.len() + all.unknown.len();
+        Ok(all)
+    }
+
+    /// Only the indexes and dictionaries.
+    fn of_search(side: &mut Side, detail: Detail) -> Result<Definitions> {
+        let mut all = Definitions::default();
         let loses_indexes = side.is_source() && side.selection.leaves_indexes_behind();
         if side.selection.has_indexes() || loses_indexes {
             // The nodes of a cluster all have the same.
@@ -98,7 +93,7 @@ impl Definitions {
                 all.unread.insert(INDEXES_LEFT_BEHIND.to_owned());
             }
         }
-        all.hides_search = all.unread.len() + all.unknown.len() > lines_on_libraries;
+        all.hides_search = !(all.unread.is_empty() && all.unknown.is_empty());
         all.indexes.cold_sort_by_key(|index| index.name.clone());
         Ok(all)
     }
@@ -185,9 +180,8 @@ impl Definitions {
             Value::Error(why) => return self.note_hidden_indexes(side, node, &why),
             reply => strings(reply)?,
         };
-        if names.is_empty() && may_have_dictionaries(side, node)? {
-            self.unknown
-                .insert("the dictionaries of search, as they can't be listed".to_owned());
+        if names.is_empty() {
+            self.note_hidden_dictionaries(side, node)?;
         }
         for name in names {
             self.unknown.insert(UNSHOWN.to_owned());
@@ -231,7 +225,7 @@ impl Definitions {
     fn note_hidden_indexes(&mut self, side: &mut Side, node: usize, refusal: &[u8]) -> Result<()> {
         let info = side.info(node, "everything")?.unwrap_or_default();
         let has_none = match figure(&info, "search_number_of_indexes") {
-            Some(0) => true,
+            Some(0) => return self.note_hidden_dictionaries(side, node),
             Some(_) => {
                 self.unread
                     .insert("the search indexes, as FT._LIST is refused".to_owned());
@@ -250,6 +244,20 @@ impl Definitions {
             self.unknown.insert(
                 "search indexes, as the server shows neither FT._LIST nor their number".to_owned(),
             );
+        }
+        Ok(())
+    }
+
+    /// For a server without indexes. In a Darter, dictionaries are then the only memory of search. Other servers don't tell.
+    fn note_hidden_dictionaries(&mut self, side: &mut Side, node: usize) -> Result<()> {
+        // `read_target` reads those of a target from its catalog.
+        if !side.features.is_darter || side.features.shows_catalog && !side.is_source() {
+            return Ok(());
+        }
+        let info = side.info(node, "search")?.unwrap_or_default();
+        if figure(&info, "search_used_memory_indexes") != Some(0) {
+            self.unknown
+                .insert("the dictionaries of search, as they can't be listed".to_owned());
         }
         Ok(())
     }
