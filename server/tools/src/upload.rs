@@ -172,6 +172,7 @@ impl Upload {
             has_empty_values: false,
         };
         upload.note_receivers()?;
+        upload.persist(Side::check_roles)?;
         if !replaces && upload.persist(has_keys)? {
             return Err(format!(
                 "{} has keys, and nothing is overwritten without --replace",
@@ -357,7 +358,7 @@ impl Upload {
         self.send_to_lasting_primaries(snapshots, progress)
             .map_err(|why| {
                 format!(
-                    "{}. Only a part is restored: mend that, and repeat with --replace",
+                    "{}. Only a part may be restored: mend that, and repeat with --replace",
                     why.trim_end_matches('.')
                 )
             })

@@ -1,10 +1,11 @@
 """A verdict holds for the servers that are primaries when it is given."""
 
+import re
 from typing import Any
 
 from cluster_nodes import DARTER, PATIENCE, Node, until
 from common import REDIS8, BinaryLink, run
-from importing import Import, ImportTest, figure, fill
+from importing import Import, ImportTest, fill
 from outages import SeparableNode, cut_off, frozen, needs_firewall
 from resp_link import ReplyError
 from server_process import ServerProcess, free_port, reply
@@ -41,6 +42,17 @@ class FailoverTest(ImportTest):
         self.await_paused_write(target)
         return running
 
+    def await_doubts(self, running: Import, target: Node) -> None:
+        """Returns when the upload is complete, and the tool has ended or keeps connecting for further looks."""
+        link = self.connect(target)
+        until("the end of the upload", lambda: link.ask("DBSIZE") == KEYS)
+
+        def connections() -> int:
+            return int(re.search(r"total_connections_received:(\d+)", link.ask("INFO", "stats"))[1])
+
+        earlier = connections()
+        until("further looks", lambda: running.poll() is not None or connections() > earlier + 50)
+
     def assert_arrival(self, running: Import, primaries: list[Node], keys: int = KEYS) -> None:
         status = running.wait(PATIENCE)
         self.assertEqual((status, sum(node.ask("DBSIZE") for node in primaries)), (0, keys), running.log.read_text())
@@ -75,6 +87,17 @@ class Servers(FailoverTest):
         spare.ask("SET", "b", "after")
         self.assertEqual(running.switch(), 0)
         self.assert_same([spare, other], [target])
+
+    def test_no_switch_from_a_named_server_whose_replica_is_promoted(self) -> None:
+        source, target = self.pair([])
+        replica = self.follow(REDIS8, source)
+        until("the replica to be listed", lambda: "state=online" in source.ask("INFO", "replication"))
+        running = self.start(source, target)
+        run(replica, "REPLICAOF NO ONE; SET key after")
+        running.request_switch()
+        running.expect("as in a failover")
+        source.ask("REPLICAOF", "127.0.0.1", replica.port)
+        self.assert_arrival(running, [target], 1)
 
     def test_no_switch_without_the_word_of_a_sentinel(self) -> None:
         source, target = self.pair([])
@@ -122,11 +145,19 @@ class Files(FailoverTest):
         self.fail_over(sentinel)
         until("the promotion", lambda: replica.primary_port() is None)
         target.ask("CLIENT", "UNPAUSE")
-        until("the end of the upload", lambda: target.ask("DBSIZE") == KEYS)
-        connections = figure(target, "total_connections_received")
-        # The tool connects again for each further look, unless it has ended.
-        until("further looks", lambda: running.poll() is not None or figure(target, "total_connections_received") > connections + 100)
+        self.await_doubts(running, target)
         replica.ask("ACL", "SETUSER", "default", "+info")
+        self.assert_arrival(running, [replica])
+
+    def test_a_named_server_is_not_believed_once_its_replica_is_promoted(self) -> None:
+        target = self.cluster.server(DARTER)
+        replica = self.follow(DARTER, target)
+        until("the replica to be listed", lambda: "state=online" in target.ask("INFO", "replication"))
+        running = self.held_upload(target, target.address)
+        replica.ask("REPLICAOF", "NO", "ONE")
+        target.ask("CLIENT", "UNPAUSE")
+        self.await_doubts(running, target)
+        target.ask("REPLICAOF", "127.0.0.1", replica.port)
         self.assert_arrival(running, [replica])
 
     def test_earlier_files_are_sent_again(self) -> None:

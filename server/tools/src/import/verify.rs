@@ -30,6 +30,8 @@ pub(super) fn run(mut source: Side, mut target: Side) -> Result<ExitCode> {
         differences: 0,
     };
     let mut verdict = Verdict::default();
+    source.check_roles()?;
+    target.check_roles()?;
     let source_counters = Counters::default().read_again(&mut source)?;
     let target_counters = Counters::default().read_again(&mut target)?;
     let before = Census::take(&mut source, Depth::Databases)?;

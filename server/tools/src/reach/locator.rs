@@ -196,7 +196,8 @@ impl Locator {
         Ok(Primaries::Cluster(layout, clients))
     }
 
-    /// Fails unless the server at `address` is still the primary. Notes the replicas that could follow it.
+    /// Fails unless the server at `address` is still the primary, which it may believe for seconds after its replacement. Notes the
+    /// replicas that could follow it.
     pub(crate) fn confirm(&self, address: &Address, server: Identity) -> Result<()> {
         if server.role != Role::Primary {
             return Err(Trouble::Unsettled(format!(
@@ -204,14 +205,29 @@ impl Locator {
             )));
         }
         match &mut *self.known.borrow_mut() {
-            Known::Single { replicas, .. } => *replicas = server.replicas,
+            Known::Single { replicas, .. } => {
+                let mut absent = replicas.iter().filter(|it| !server.replicas.contains(it));
+                if let Some(replica) = absent.find(|it| self.has_branched_off(it, &server)) {
+                    return Err(Trouble::Unsettled(format!(
+                        "{replica} has left its primary {address}, as in a failover. If that was none, run the tool again"
+                    )));
+                }
+                *replicas = server.replicas;
+            }
             Known::Watched => self.confirm_by_sentinels(address)?,
             Known::Nothing | Known::Cluster { .. } => {}
         }
         Ok(())
     }
 
-    /// A primary learns only seconds later that it was replaced.
+    /// True if a former replica of `primary`, or the server that it follows now, was promoted.
+    fn has_branched_off(&self, replica: &Address, primary: &Identity) -> bool {
+        let former_history = self
+            .connect_to(replica)
+            .and_then(|mut reached| reached.client.info("replication", "master_replid2"));
+        former_history.is_ok_and(|id| id.is_some() && id == primary.replication_id)
+    }
+
     fn confirm_by_sentinels(&self, address: &Address) -> Result<()> {
         let doubt = match self.endpoint.ask_sentinels() {
             Ok(opinion) if opinion.primary != *address => {
