@@ -52,9 +52,9 @@ impl Machine {
         let losers: Vec<NodeKey> = losers.map(|(key, _)| key).collect();
         let lost = won.intersection(self.owners.slots_of(mine));
         // A failed node that wins its first slots was elected after that failure. If it stayed failed, its new replicas would
-        // start an election at once.
-        if !won.is_empty() && !self.owners.has_slots(claimant) && self.table[claimant].is_failed() {
-            self.table[claimant].health = Health::Suspected;
+        // start an election at once. A suspicion would suffice for that, together with the reports of those who hear of it later.
+        if !won.is_empty() && !self.owners.has_slots(claimant) && claimant != NodeKey::ME {
+            self.table[claimant].health = Health::Reachable;
         }
         self.owners.assign(&won, claimant);
         // A message from before an import may arrive after the claim.

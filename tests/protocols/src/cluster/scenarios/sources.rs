@@ -217,6 +217,36 @@ fn an_empty_primary_comes_up_without_replicas_and_yields_to_a_late_one_only_befo
 }
 
 #[test]
+fn the_failure_of_a_late_replica_ends_with_its_election() {
+    play(3, 3, |world| {
+        let late = world.id(3);
+        world.crash(3, true);
+        world.run(3 * TIMEOUT)?;
+        world.return_with(0, 0);
+        world.servers[0].is_paused = true;
+        world.run_until("the primary serves", |world| world.serves_first(0))?;
+        // Its election may be over before the others have connected to it again, and so before it has answered a PING.
+        world.rewrite = Some(|sender, message| {
+            if let (3, Body::Pong(gossip)) = (sender, &message.body) {
+                message.body = Body::Ping(gossip.clone());
+            }
+        });
+        world.start(3);
+        world.run_until("the replica is elected", |world| world.is_primary(3))?;
+        for _ in 0..TIMEOUT {
+            world.run(1)?;
+            for observer in 0..6 {
+                let flags = world.flags(observer, late).expect("all know it");
+                let is_failed = flags.contains(NodeFlags::PRIMARY | NodeFlags::FAILED);
+                assert!(!is_failed, "{observer} takes the winner for failed");
+            }
+        }
+        (world.rewrite, world.servers[0].is_paused) = (None, false);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_replica_without_failover_keeps_its_data_for_the_operator() {
     play(3, 3, |world| {
         world.set_all(|settings| settings.replica_no_failover = true);
