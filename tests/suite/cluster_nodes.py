@@ -96,6 +96,14 @@ class Cluster(contextlib.ExitStack):
         self.nodes.append(self.server(program, self.options))
         return self.nodes[-1]
 
+    def add_replica(self, program: str, primary: Node) -> Node:
+        """Starts a member that is told to follow `primary`."""
+        node = self.add(program)
+        node.ask("CLUSTER", "MEET", "127.0.0.1", primary.port)
+        until(f"{node} to know its primary", lambda: primary.id in node.view())
+        node.ask("CLUSTER", "REPLICATE", primary.id)
+        return node
+
     def form(self, primaries: list[str], replicas: Iterable[str] = ()) -> None:
         """Starts these programs as a cluster with equal ranges of slots. The replicas go to the primaries in turn."""
         for number, program in enumerate(primaries):

@@ -16,6 +16,7 @@ use engine::ordered::OrderedSet;
 use engine::time::SteadyMillis;
 
 use super::probation::needs_probation;
+use super::role::UNKNOWN_OFFSET;
 use super::save::Commitment;
 use super::{Action, Level, Machine};
 use crate::bus::{Body, Header, Message, MessageFlags};
@@ -24,6 +25,8 @@ use crate::slots::SlotSet;
 
 /// Wait for the offset of a replica that has not sent it since the primary has failed, in milliseconds.
 const FOR_OFFSET: i64 = 500;
+/// Wait for replicas that learn their offsets only when they connect to the restarted primary. They try that once a second.
+const FOR_COMPARISON: i64 = 1500;
 /// Wait for each replica with a greater offset.
 const FOR_BETTER: i64 = 1000;
 /// Wait for each replica with the same offset and a smaller id.
@@ -188,7 +191,7 @@ impl Machine {
     /// Time in milliseconds that other candidates get.
     fn wait_for_others(&self, primary: NodeKey, failed: SteadyMillis) -> i64 {
         let (mine, id) = (self.data_offset(), self.id());
-        let (mut wait, mut is_incomplete) = (0, false);
+        let (mut wait, mut for_news) = (0, 0);
         for (key, node) in self.table.replicas_of(primary) {
             let (offset, sent) = node.offset;
             // A replica that returns late reports its primary before it has replied to the PING that ends its own failure.
@@ -196,7 +199,11 @@ impl Machine {
             if key == NodeKey::ME || (node.is_failed() && !has_returned) || node.is_passive {
                 continue;
             }
-            is_incomplete |= sent < failed;
+            if offset == UNKNOWN_OFFSET && !node.contact.is_ahead && self.is_primary_behind() {
+                for_news = FOR_COMPARISON;
+            } else if sent < failed {
+                for_news = for_news.max(FOR_OFFSET);
+            }
             if offset > mine {
                 wait += FOR_BETTER;
             } else if offset == mine && node.id < id {
@@ -209,7 +216,7 @@ impl Machine {
             let has_candidate = || self.table.replicas_of(*key).any(|(_, it)| !it.is_failed());
             node.is_failed() && node.id < *own && has_candidate()
         });
-        wait + FOR_GROUP * groups.count() as i64 + if is_incomplete { FOR_OFFSET } else { 0 }
+        wait + FOR_GROUP * groups.count() as i64 + for_news
     }
 
     /// Requests the offsets of the other replicas after the failure of the primary, and sends them this one.

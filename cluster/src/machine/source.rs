@@ -51,6 +51,13 @@ impl Content {
             && self.former.is_some_and(|former| position.is_beyond(former))
     }
 
+    /// True if it has begun without any data. A history that descends from the given one has begun with that one's data, so
+    /// clients or expiries have removed the keys.
+    fn has_lost_all_of(self, history: ReplicationId) -> bool {
+        let is_continued = |own: ReplicationId| own == history || own.is_later_than(history);
+        !self.has_keys && self.former.is_none() && !self.history.is_some_and(is_continued)
+    }
+
     /// Reads the reply to INFO. None if it has no offset.
     pub fn parse(info: &str) -> Option<Content> {
         let field = |name: &str| {
@@ -185,11 +192,11 @@ impl Machine {
 
     /// The offset with which this replica stands for election, if its files have writes that an unchanged primary lacks.
     fn stored_beyond(&self, content: Content) -> Option<u64> {
-        let former = content.former.filter(|_| !content.is_written)?;
-        let stored = self.data.stored?;
-        if !content.lacks(stored.position) {
-            return None;
+        let stored = self.data.stored.filter(|_| !content.is_written)?;
+        if self.data.has_keys && content.has_lost_all_of(stored.position.history) {
+            return Some(stored.position.offset.0.max(self.data.offset));
         }
+        let former = content.former.filter(|_| content.lacks(stored.position))?;
         // Files from before a failover may end with discarded writes. They rank just above the snapshot, the former primary's
         // highest. Any write of the new primary adds more than two bytes to the offset, and so outranks both.
         let has_missed_failover =
@@ -210,15 +217,14 @@ impl Machine {
         if data.offset_beyond_primary > 0 && !self.settings.replica_no_failover {
             return true;
         }
-        // Expiries and heartbeats raise the primary's current offset, so the offset at which it restarted is compared, too.
+        // After a start from an AOF the running history is a new one, which says nothing about the data.
         let offset = ReplicationOffset(data.offset);
-        let has_lost_part = content.lacks(ResyncRequest { history, offset });
-        // A history that descends from this one has begun with its data, so clients or expiries have removed the keys.
-        let is_continued = |other: ReplicationId| other == history || other.is_later_than(history);
-        let has_lost_all = !content.has_keys
-            && content.former.is_none()
-            && !content.history.is_some_and(is_continued);
-        if !has_lost_part && !has_lost_all && content.offset >= data.offset.max(UNKNOWN_OFFSET) {
+        let running = ResyncRequest { history, offset };
+        let stored = data.stored.filter(|_| data.offset == 0);
+        let own = stored.map_or(running, |stored| stored.position);
+        // Expiries and heartbeats raise the primary's current offset, so the offset at which it restarted is compared, too.
+        let has_lost = content.lacks(own) || content.has_lost_all_of(own.history);
+        if !has_lost && content.offset >= own.offset.0.max(UNKNOWN_OFFSET) {
             return false;
         }
         if !content.has_keys {

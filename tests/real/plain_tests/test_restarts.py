@@ -54,6 +54,17 @@ class StaleReplica(PlainTest):
         self.cluster.settle()
         self.assertIsNone(self.connect(self.primary)(f"GET {A}"))
 
+    def test_a_snapshot_without_keys_against_an_aof(self) -> None:
+        self.lose_replica("--save", "3600 1", "--repl-backlog-ttl", "2", "--appendonly", "yes")
+        self.primary.ask("DEL", A)
+        self.primary.options += ["--appendonly", "no"]
+        self.primary.stop(signal.SIGTERM)
+        self.primary.start()
+        await_figure(self.primary, "second_repl_offset", -1)
+        self.replica.start()
+        self.cluster.settle()
+        self.assertIsNone(self.connect(self.primary)(f"GET {A}"))
+
     def test_an_aof_that_ends_without_keys(self) -> None:
         self.lose_replica("--appendonly", "yes")
         self.primary.ask("DEL", A)
@@ -175,11 +186,7 @@ class WithVoters(PlainTest):
         self.cluster.form([DARTER] * 3)
         self.primary, *self.voters = self.cluster.nodes
         self.key = tag_of(0)
-        followers = [self.cluster.add(DARTER) for _ in range(replicas)]
-        for node in followers:
-            node.ask("CLUSTER", "MEET", "127.0.0.1", self.primary.port)
-            until(f"{node} to know its primary", lambda: self.primary.id in node.view())
-            node.ask("CLUSTER", "REPLICATE", self.primary.id)
+        followers = [self.cluster.add_replica(DARTER, self.primary) for _ in range(replicas)]
         self.cluster.settle()
         return followers
 
@@ -217,6 +224,28 @@ class WithVoters(PlainTest):
                     self.primary.start()
                     if is_replica_late:
                         await_service(self.primary)
+                self.assert_value("new")
+                self.cluster.close()
+
+    def test_the_newer_of_two_aofs_replaces_an_empty_primary(self) -> None:
+        for has_restarted_between in (False, True):
+            with self.subTest(has_restarted_between=has_restarted_between):
+                # Among equal offsets the smaller ID would win.
+                stale, newer = sorted(self.form(2, "--appendonly", "yes"), key=lambda node: node.id)
+                self.write(self.primary, "old" * 1000, 2)
+                stale.stop(signal.SIGKILL)
+                if has_restarted_between:
+                    self.primary.stop(signal.SIGKILL)
+                    self.primary.start()
+                    await_service(self.primary)
+                    until("the full sync", lambda: self.cluster.is_online(newer))
+                self.write(self.primary, "new", 1)
+                for node in (newer, self.primary):
+                    node.stop(signal.SIGKILL)
+                shutil.rmtree(self.primary.folder / "appendonlydir")
+                # The newer replica has just failed to connect, so the stale one reaches the primary first.
+                for node in (newer, self.primary, stale):
+                    node.start()
                 self.assert_value("new")
                 self.cluster.close()
 

@@ -13,6 +13,7 @@ use crate::core::ServerCore;
 use crate::core::background::thread_result;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
+use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::{expect_member, request_member_tasks};
 use crate::snapshot::save::{begin_save, claim_snapshot};
 use config::Settings;
@@ -87,6 +88,10 @@ impl CoreReplication {
 
     fn begin_full_sync(&mut self, context: &mut CoreContext) {
         let state = &context.process.replication;
+        // Members have exact positions instead.
+        if !waits_for_replicas(context) {
+            state.descend_from_aof();
+        }
         let mut primary = state.primary();
         let is_diskless = goes_to_sockets(context, &primary);
         let purpose = if is_diskless {

@@ -164,6 +164,16 @@ impl ReplicationState {
         }
     }
 
+    /// Lets the history descend from the AOF that the start has loaded, unless it has counted bytes. Otherwise the offsets would
+    /// count from 0 again, and a replica that has been away since before the start would look newer than the others.
+    pub fn descend_from_aof(&self) {
+        let has_stream = self.primary().backlog().is_some();
+        let has_counted = has_stream || self.history().offset().0 > 0;
+        if let Some(position) = self.guard.source().aof_position().filter(|_| !has_counted) {
+            self.descend_from(position.into());
+        }
+    }
+
     /// The position of the files that the start has loaded. Only valid before a replica has connected to its primary.
     pub fn stored_position(&self) -> Option<ResyncRequest> {
         let of_snapshot = || {
