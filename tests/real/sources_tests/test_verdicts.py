@@ -266,10 +266,13 @@ class Run(contextlib.ExitStack):
             test.assertIn(status, (1, 3), self)
             # A node that has restarted with older data may have another version of a library than the others.
             has_split_library = len({*map(str, map(libraries, self.source.primaries()))}) > 1
-            test.assertTrue(self.denied or has_split_library and status == 3, self)
+            is_full = any(line.startswith("full source") for line in self.story)
+            too_large = re.findall(r'"(.*?)"', "".join(re.findall("below the source's maxmemory: .*", verdict))) if is_full else []
+            test.assertTrue(self.denied or (has_split_library or too_large) and status == 3, self)
             if status == 3:
                 excused = (*(start for starts in self.denied.values() for start in starts), *["function"] * has_split_library)
-                self.assert_none({name: both for name, both in self.differences().items() if not name[0].startswith(excused)}, "not named")
+                others = {name: both for name, both in self.differences().items() if not name[0].startswith(excused) and name[-1] not in too_large}
+                self.assert_none(others, "not named")
             return
         self.assert_none(self.differences(), "called equal")
         status, text = self.verify()
