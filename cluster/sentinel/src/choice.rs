@@ -258,14 +258,13 @@ impl Group {
         (self.is_stale(replica) && may_return && left > 0).then_some(Obstacle::Stale(left))
     }
 
-    /// The offset of the AOF from which a replica has restarted, if it is comparable with the offsets of the primary's history.
+    /// The offset of the AOF from which a replica has restarted, if it is comparable with the offsets of the primary's history. A
+    /// primary that has lost all data has lost that history, too, so it rules out none.
     fn aof_offset(&self, replica: &Server) -> Option<u64> {
         let position = replica.aof_position?;
+        let has_lost_all = self.primary.is_outdated && self.primary.has_keys == Some(false);
         let history = ReplicationId::parse(self.primary.history.as_ref()?.as_bytes())?;
-        position
-            .history
-            .is_related_to(history)
-            .then_some(position.offset.0)
+        (has_lost_all || position.history.is_related_to(history)).then_some(position.offset.0)
     }
 
     /// Order of suitable replicas, the best one first: not blank, not stale, lowest priority, most data, smallest run id.

@@ -7,7 +7,7 @@ use super::group::Group;
 use super::info::{Info, Role};
 use super::link::{Link, Pong, Request};
 use super::notice;
-use super::server::{Changes, Server, ServerId};
+use super::server::{Absence, Changes, Server, ServerId};
 
 impl Group {
     /// Handles a reply to INFO.
@@ -80,6 +80,12 @@ impl Group {
                 } else {
                     server.history != absence.history
                 }
+            });
+        } else if server.link_down < 0 && self.primary.info.is_none() {
+            // A Sentinel that has started after the primary's end can't know how long before it this replica had stopped.
+            server.absence = Some(Absence {
+                history: server.history.clone(),
+                written: u64::MAX,
             });
         }
     }

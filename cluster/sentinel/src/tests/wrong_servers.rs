@@ -212,6 +212,40 @@ fn the_position_of_an_aof_counts_only_in_a_related_history() {
 }
 
 #[test]
+fn the_position_of_any_aof_counts_against_an_empty_primary() {
+    let mut world = alone(IN_GROUP);
+    world.fake(REPLICAS[0]).offset = 50;
+    world.fake(REPLICAS[1]).lines = "slave_aof_position:90@bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb\r\n\
+                                     sentinel_group:m\r\n# Keyspace\r\ndb0:keys=1\r\n";
+    world.run(12_000);
+    world.fake(PRIMARY).lines = "master_replid:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n\
+                                 sentinel_group:m\r\nmaster_outdated:1\r\n# Keyspace\r\n";
+    world.fake(PRIMARY).errors.insert("PING", "OUTDATED");
+    world.run(5000);
+    assert_eq!(world.primary(), REPLICAS[1]);
+}
+
+#[test]
+fn after_a_power_cut_the_primary_gets_time_against_replicas_that_have_restarted() {
+    const RESTARTED: &str = "master_link_down_since_seconds:-1\r\n";
+    for (lines, after_ten_seconds) in [(RESTARTED, PRIMARY), ("", REPLICAS[0])] {
+        let mut world = World::of(setup(&[
+            &format!("myid {ID}"),
+            "monitor m 127.0.0.1 1 1",
+            "down-after-milliseconds m 1000",
+            "failover-timeout m 20000",
+            "known-replica m 127.0.0.1 2",
+        ]));
+        world.kill(PRIMARY);
+        world.fake(REPLICAS[0]).lines = lines;
+        world.run(10_000);
+        assert_eq!(world.primary(), after_ten_seconds);
+        world.run(20_000);
+        assert_eq!(world.primary(), REPLICAS[0]);
+    }
+}
+
+#[test]
 fn a_silent_address_does_not_delay_the_other_replicas() {
     for down_after in [1000, 30_000] {
         let mut world = alone("");
