@@ -194,9 +194,9 @@ impl Machine {
         let (mut wait, mut for_news) = (0, 0);
         for (key, node) in self.table.replicas_of(primary) {
             let (offset, sent) = node.offset;
-            // A replica that returns late reports its primary before it has replied to the PING that ends its own failure.
-            let has_returned = node.contact.is_ahead && sent >= failed;
-            if key == NodeKey::ME || (node.is_failed() && !has_returned) || node.is_passive {
+            // A replica that has returned sends messages before it has replied to the PING that ends its own failure.
+            let is_gone = matches!(node.health, Health::Failed { since } if sent <= since);
+            if key == NodeKey::ME || is_gone || node.is_passive {
                 continue;
             }
             if offset == UNKNOWN_OFFSET && !node.contact.is_ahead && self.is_primary_behind() {

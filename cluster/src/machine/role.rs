@@ -165,8 +165,9 @@ impl Machine {
     /// of another one wins no election. Against a restarted primary stored keys count, too, if need be with [`UNKNOWN_OFFSET`].
     pub(super) fn data_offset(&self) -> u64 {
         let (data, primary) = (&self.data, self.me().primary());
-        let is_compared =
-            data.is_ahead || primary.is_some_and(|key| self.table[key].contact.is_starting);
+        let is_compared = data.is_ahead
+            || primary.is_some_and(|key| self.table[key].contact.is_starting)
+            || !data.is_synced && self.offset_of_lost_data().is_some();
         match self.me().role {
             Role::Primary => self.compared_offset().unwrap_or(data.offset),
             Role::Replica { .. } if is_compared && data.offset_beyond_primary > 0 => {

@@ -167,7 +167,8 @@ impl Machine {
             self.data.is_ahead = false;
             return Ok(());
         }
-        if !std::mem::replace(&mut self.data.is_ahead, true) {
+        let is_news = !std::mem::replace(&mut self.data.is_ahead, true);
+        if is_news {
             let line = format!(
                 "{} has restarted or was promoted with less data than this replica has. If no replica takes over, send CLUSTER FAILOVER FORCE \
                  here, or CLUSTER RESET to give the data up",
@@ -183,7 +184,8 @@ impl Machine {
                 self.reset_failover();
             }
         }
-        if !self.table[primary].is_failed() {
+        // The offsets that the replicas have exchanged at an earlier failure were not those of their files.
+        if is_news || !self.table[primary].is_failed() {
             self.mark_failed(primary);
         }
         self.send_fail(primary);
