@@ -245,7 +245,7 @@ impl Tier {
 
     /// Bytes on their way to and from the disk.
     pub fn queued_bytes(&self) -> u64 {
-        self.backlog() + self.reads.bytes_in_flight() as u64
+        self.backlog() + (self.reads.bytes_in_flight() + self.sweeps.unsaved_bytes()) as u64
     }
 
     /// Bytes of memory that become free when the disk has caught up.

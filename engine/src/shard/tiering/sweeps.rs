@@ -50,6 +50,14 @@ struct Scan {
     offset: usize,
 }
 
+impl Sweeps {
+    /// Bytes that the scan has read, and the snapshot has yet to take.
+    pub(super) fn unsaved_bytes(&self) -> usize {
+        let arrived = self.scan.iter().flat_map(|scan| &scan.arrived);
+        arrived.map(|(_, bytes)| bytes.len()).sum()
+    }
+}
+
 impl Tier {
     /// Share of live bytes in percent below which the file is compacted. A higher one saves room, and costs writes.
     fn least_live(&self) -> u64 {
