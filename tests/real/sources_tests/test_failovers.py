@@ -1,12 +1,13 @@
 """A verdict holds for the servers that are primaries when it is given."""
 
 import re
+import signal
 from typing import Any
 
 from cluster_nodes import DARTER, PATIENCE, Node, until
 from common import REDIS8, BinaryLink, run
 from importing import Import, ImportTest, fill
-from outages import SeparableNode, cut_off, frozen, needs_firewall
+from outages import SeparableNode, cut_off, frozen, killed, needs_firewall
 from resp_link import ReplyError
 from server_process import ServerProcess, free_port, reply
 
@@ -97,6 +98,20 @@ class Servers(FailoverTest):
         running.request_switch()
         running.expect("as in a failover")
         source.ask("REPLICAOF", "127.0.0.1", replica.port)
+        self.assert_arrival(running, [target], 1)
+
+    def test_a_replica_that_restarts_as_a_primary_is_no_successor(self) -> None:
+        source, target = self.pair([])
+        replica = self.cluster.server(REDIS8)
+        source.ask("SET", "key", "value")
+        replica.ask("REPLICAOF", "127.0.0.1", source.port)
+        until("the replica to be listed", lambda: "state=online" in source.ask("INFO", "replication"))
+        running = self.start(source, target)
+        running.send_signal(signal.SIGSTOP)
+        with killed(replica):
+            until("the replica to be missed", lambda: "state=online" not in source.ask("INFO", "replication"))
+        running.send_signal(signal.SIGCONT)
+        running.request_switch()
         self.assert_arrival(running, [target], 1)
 
     def test_no_switch_without_the_word_of_a_sentinel(self) -> None:

@@ -1,17 +1,22 @@
 //! Finds the primaries behind an endpoint, again and again. It remembers their peers, so it also finds them after a failover in which
 //! the server that the user has named is gone.
 
-use super::client::{Client, Credentials};
+use super::client::{Client, Credentials, text_of};
 use super::endpoint::{Endpoint, Reached};
 use super::identity::{Identity, Mode, Role, SILENCE, is_plain_port, only_primary};
 use super::layout::Layout;
 use super::location::Address;
 use super::nodes::reach_node;
+use super::reply::{field, figure};
 use super::sentinel::Failover;
 use super::{Answer, Result, Trouble};
 use crate::complain;
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
+
+/// Time limit for asking a replica that has left. It is often dead, and the user's writers may be stopped meanwhile.
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Its clones share what it remembers.
 #[derive(Clone)]
@@ -222,10 +227,13 @@ impl Locator {
 
     /// True if a former replica of `primary`, or the server that it follows now, was promoted.
     fn has_branched_off(&self, replica: &Address, primary: &Identity) -> bool {
-        let former_history = self
-            .connect_to(replica)
-            .and_then(|mut reached| reached.client.info("replication", "master_replid2"));
-        former_history.is_ok_and(|id| id.is_some() && id == primary.replication_id)
+        let info = Client::connect_within(replica, self.credentials(), REPLICA_TIMEOUT)
+            .and_then(|mut client| text_of(client.ask(&["INFO"])?))
+            .unwrap_or_default();
+        // A replica that restarts without `replicaof` branches off, too, but that process has never followed a primary.
+        figure(&info, "total_net_repl_input_bytes") != Some(0)
+            && field(&info, "master_replid2")
+                .is_some_and(|id| Some(id) == primary.replication_id.as_deref())
     }
 
     fn confirm_by_sentinels(&self, address: &Address) -> Result<()> {
