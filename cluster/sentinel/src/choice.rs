@@ -259,12 +259,15 @@ impl Group {
     }
 
     /// The offset of the AOF from which a replica has restarted, if it is comparable with the offsets of the primary's history. A
-    /// primary that has lost all data has lost that history, too, so it rules out none.
+    /// primary that has lost all data has lost that history, too. Any AOF counts then, but not against a replica that has kept running.
     fn aof_offset(&self, replica: &Server) -> Option<u64> {
         let position = replica.aof_position?;
         let has_lost_all = self.primary.is_outdated && self.primary.has_keys == Some(false);
+        let has_kept_running =
+            |one: &Server| !one.down.is_down && one.link_down >= 0 && one.has_keys == Some(true);
+        let counts_anyway = has_lost_all && !self.replicas.iter().any(has_kept_running);
         let history = ReplicationId::parse(self.primary.history.as_ref()?.as_bytes())?;
-        (has_lost_all || position.history.is_related_to(history)).then_some(position.offset.0)
+        (counts_anyway || position.history.is_related_to(history)).then_some(position.offset.0)
     }
 
     /// Order of suitable replicas, the best one first: not blank, not stale, lowest priority, most data, smallest run id.

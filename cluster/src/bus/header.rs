@@ -57,6 +57,8 @@ bitflags::bitflags! {
         /// Darter's own: the primary of the sender's group has less data than a replica. A primary that sets it waits to be replaced.
         /// A replica that sets it has that data.
         const PRIMARY_BEHIND = 16;
+        /// Darter's own: the sender is a replica whose data is that of its files, as it has not synced since its start.
+        const STORED_DATA = 8;
 
         const _ = !0;
     }

@@ -110,6 +110,7 @@ impl Machine {
         node.contact.is_unacknowledged =
             header.message_flags.contains(MessageFlags::UNACKNOWLEDGED);
         node.contact.is_starting = header.message_flags.contains(MessageFlags::STARTING);
+        node.contact.has_stored_data = header.message_flags.contains(MessageFlags::STORED_DATA);
         let is_primary_behind = header.message_flags.contains(MessageFlags::PRIMARY_BEHIND);
         node.contact.is_yielding = is_primary_behind && header.primary.is_none();
         let is_ahead = is_primary_behind && header.primary.is_some();

@@ -43,7 +43,7 @@ pub(super) struct Data {
     pub(super) stored: Option<StoredPosition>,
     /// This node has turned to another primary since its start.
     pub(super) has_changed_primary: bool,
-    /// The offset of `stored` if it is beyond the data that the primary has loaded, and otherwise 0. After a start from
+    /// The offset of `stored` if it is beyond the snapshot that the primary has loaded, and otherwise 0. After a start from
     /// an AOF, `offset` is 0 instead: a primary that has done the same counts from 0, so a stale replica would look newer.
     pub(super) offset_beyond_primary: u64,
 }
@@ -161,6 +161,20 @@ impl Machine {
         self.data.goal = Some(self.data.goal.map_or(offset, |goal| goal.min(offset)));
     }
 
+    /// The offset of this replica's files, against a primary that has no history to compare them with. They may be from a time when
+    /// offsets counted from another start, or end with a former primary's discarded writes. So a replica that has kept running goes
+    /// first.
+    fn offset_against_empty_primary(&self) -> Option<u64> {
+        let stored = self.data.stored.filter(|stored| !stored.is_of_primary)?;
+        let mut siblings = self.table.replicas_of(self.me().primary()?);
+        let has_running_sibling = siblings.any(|(key, node)| {
+            let is_present = node.silence(self.now.steady) <= self.settings.node_timeout;
+            let has_stream = node.offset.0 > UNKNOWN_OFFSET && !node.contact.has_stored_data;
+            key != NodeKey::ME && is_present && has_stream
+        });
+        (self.data.is_ahead && !has_running_sibling).then_some(stored.position.offset.0)
+    }
+
     /// Replication offset for other nodes. It is 0 until the first synchronisation with the current primary, so that old data
     /// of another one wins no election. Against a restarted primary stored keys count, too, if need be with [`UNKNOWN_OFFSET`].
     pub(super) fn data_offset(&self) -> u64 {
@@ -178,7 +192,8 @@ impl Machine {
             Role::Replica { .. }
                 if is_compared && (data.has_keys || data.synced_with == primary) =>
             {
-                data.offset.max(UNKNOWN_OFFSET)
+                let stored = self.offset_against_empty_primary();
+                data.offset.max(stored.unwrap_or(0)).max(UNKNOWN_OFFSET)
             }
             Role::Replica { .. } if self.has_copied_older_data() => 0,
             Role::Replica { .. } if data.is_synced => data.offset,

@@ -40,6 +40,8 @@ impl Machine {
             MessageFlags::PRIMARY_BEHIND,
             self.is_yielding() || self.is_outdated() || self.data.is_ahead,
         );
+        let has_stored_data = primary.is_some() && self.data.stored.is_some();
+        message_flags.set(MessageFlags::STORED_DATA, has_stored_data);
         Header {
             sender: me.id,
             primary,

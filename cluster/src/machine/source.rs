@@ -194,11 +194,11 @@ impl Machine {
 
     /// The offset with which this replica stands for election, if its files have writes that an unchanged primary lacks.
     fn stored_beyond(&self, content: Content) -> Option<u64> {
-        let stored = self.data.stored.filter(|_| !content.is_written)?;
-        if self.data.has_keys && content.has_lost_all_of(stored.position.history) {
-            return Some(stored.position.offset.0.max(self.data.offset));
+        let former = content.former.filter(|_| !content.is_written)?;
+        let stored = self.data.stored?;
+        if !content.lacks(stored.position) {
+            return None;
         }
-        let former = content.former.filter(|_| content.lacks(stored.position))?;
         // Files from before a failover may end with discarded writes. They rank just above the snapshot, the former primary's
         // highest. Any write of the new primary adds more than two bytes to the offset, and so outranks both.
         let has_missed_failover =

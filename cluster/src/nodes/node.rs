@@ -106,6 +106,8 @@ pub struct Contact {
     pub is_yielding: bool,
     /// It is a replica with data that its primary has lost.
     pub is_ahead: bool,
+    /// It is a replica that has not synced since it loaded its files.
+    pub has_stored_data: bool,
     /// For a replica of this member: the slots that it would claim if it were elected.
     pub would_claim: Option<Box<crate::slots::SlotSet>>,
     /// Its last report as a member of this node's group, with the time of its arrival.

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from cluster_nodes import DARTER, PATIENCE, until
 from common import A, PlainTest, await_figure
-from outages import frozen, needs_firewall, unreachable
+from outages import frozen, killed, needs_firewall, unreachable
 from plain_nodes import PlainNode
 from resp_link import Link, tag_of
 
@@ -248,6 +248,26 @@ class WithVoters(PlainTest):
                     node.start()
                 self.assert_value("new")
                 self.cluster.close()
+
+    def test_a_running_replica_beats_an_aof_from_before_the_offsets_fell(self) -> None:
+        stale, running = self.form(2, "--appendonly", "yes")
+        self.write(self.primary, "old" * 1000, 2)
+        stale.stop(signal.SIGKILL)
+        # A write before the first full sync begins a history that the next start can't relate to the earlier ones.
+        with killed(running):
+            for _ in range(2):
+                self.primary.stop(signal.SIGKILL)
+                self.primary.start()
+                await_service(self.primary)
+                self.write(self.primary, "between", 0)
+        until("the full sync", lambda: self.cluster.is_online(running))
+        self.write(self.primary, "new", 1)
+        self.assertLess(running.figure("master_repl_offset"), 3000)
+        self.primary.stop(signal.SIGKILL)
+        shutil.rmtree(self.primary.folder / "appendonlydir")
+        for node in (self.primary, stale):
+            node.start()
+        self.assert_value("new")
 
     def test_a_late_replica_beats_one_that_has_copied_the_restarted_primary(self) -> None:
         for has_snapshot in (True, False):

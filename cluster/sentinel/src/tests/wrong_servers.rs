@@ -212,17 +212,23 @@ fn the_position_of_an_aof_counts_only_in_a_related_history() {
 }
 
 #[test]
-fn the_position_of_any_aof_counts_against_an_empty_primary() {
-    let mut world = alone(IN_GROUP);
-    world.fake(REPLICAS[0]).offset = 50;
-    world.fake(REPLICAS[1]).lines = "slave_aof_position:90@bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb\r\n\
-                                     sentinel_group:m\r\n# Keyspace\r\ndb0:keys=1\r\n";
-    world.run(12_000);
-    world.fake(PRIMARY).lines = "master_replid:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n\
-                                 sentinel_group:m\r\nmaster_outdated:1\r\n# Keyspace\r\n";
-    world.fake(PRIMARY).errors.insert("PING", "OUTDATED");
-    world.run(5000);
-    assert_eq!(world.primary(), REPLICAS[1]);
+fn against_an_empty_primary_any_aof_counts_unless_a_replica_has_kept_running() {
+    const FROM_SNAPSHOT: &str =
+        "master_link_down_since_seconds:-1\r\nsentinel_group:m\r\n# Keyspace\r\ndb0:keys=1\r\n";
+    const FROM_AOF: &str = "slave_aof_position:90@bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb\r\n\
+        master_link_down_since_seconds:-1\r\nsentinel_group:m\r\n# Keyspace\r\ndb0:keys=1\r\n";
+    for (rival, promoted) in [(FROM_SNAPSHOT, REPLICAS[1]), (IN_GROUP, REPLICAS[0])] {
+        let mut world = alone(IN_GROUP);
+        world.fake(REPLICAS[0]).offset = 50;
+        world.fake(REPLICAS[0]).lines = rival;
+        world.fake(REPLICAS[1]).lines = FROM_AOF;
+        world.run(12_000);
+        world.fake(PRIMARY).lines = "master_replid:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n\
+                                     sentinel_group:m\r\nmaster_outdated:1\r\n# Keyspace\r\n";
+        world.fake(PRIMARY).errors.insert("PING", "OUTDATED");
+        world.run(5000);
+        assert_eq!(world.primary(), promoted);
+    }
 }
 
 #[test]
