@@ -213,6 +213,9 @@ class DrawnRestarts(PlainTest):
                 except Exception as error:
                     error.add_note("\n".join(run.steps))
                     raise
+                # The journals of many runs would fill the disk.
+                run.close()
+                shutil.rmtree(run.servers.folder)
 
     def test_the_newest_data_of_a_shard_survives(self) -> None:
         self.play(ClusterRun)
