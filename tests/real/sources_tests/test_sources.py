@@ -9,7 +9,7 @@ from cluster_nodes import DARTER, PATIENCE, Node, until
 from common import LATE, REDIS8, VALKEY, by_name, run, tool
 from importing import Import, ImportTest, figure, fill, fill_cache, repeating
 from resp_link import ReplyError, slot_of
-from server_process import ServerProcess, free_port, reply
+from server_process import reply
 
 LIBRARY = "#!lua name=mine\nredis.register_function('one', function() return 1 end)"
 
