@@ -259,13 +259,8 @@ impl CommandTable {
         let first_key = command.keys.first();
         let (keyed_handler, max_keyed_words) = match command.run {
             _ if command.pace().is_some() || command.relation().is_some() => (None, 0),
-            _ if command
-                .keys
-                .iter()
-                .any(|spec| super::value_use::takes_elsewhere(command, spec)) =>
-            {
-                (None, 0)
-            }
+            // A run stays within one database.
+            _ if command.is(Known::Move) => (None, 0),
             Run::OneShard(handler) if first_key.and_then(KeySpec::only_index).is_some() => {
                 (Some(handler), u8::MAX.into())
             }

@@ -6,8 +6,6 @@ use data::limits::Limits;
 
 use super::args::Args;
 use super::error::CommandError;
-use super::flags::{Acl, Flags};
-use super::id::Known;
 use super::keys::{KeyFlags, KeySpec};
 use super::spec::Command;
 use crate::value::array::Array;
@@ -112,13 +110,4 @@ pub(crate) fn wanted_pieces(row: &Command, key: &KeyUse<'_>, value: ValueRef<'_>
         _ => Ok(()),
     };
     wants
-}
-
-/// True if a command may move the value of such a key to another name or database. It then has to wait
-/// until a snapshot has saved all of the value. Changes in place keep the old value for the snapshot, and so do loans, overwriting and
-/// deletion.
-pub fn takes_elsewhere(row: &Command, spec: &KeySpec) -> bool {
-    row.acl.contains(Acl::KEYSPACE)
-        && row.flags.contains(Flags::WRITE)
-        && (spec.flags.contains(KeyFlags::RW | KeyFlags::DELETE) || row.is(Known::Move))
 }

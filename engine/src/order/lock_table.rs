@@ -7,8 +7,7 @@
 //! - A request for keys is granted exactly when it is the first in the queue of each of its keys and no earlier request
 //!   covers the whole shard.
 //! - A request for the whole shard is granted exactly when there is no earlier request.
-//! - A reservation precedes all requests, even older ones, and is granted at once. It is made only on a key that is not
-//!   locked.
+//! - A reservation of the shard, for a paused script, precedes all requests, even older ones, and is granted at once.
 //! - The keys of a blocked command with several keys are tied. If this shard serves the command alone, a request that names one
 //!   of them names the lock `TIE`, too. So work on all such keys runs in the order of its requests, and the holder of one may use
 //!   the others.
@@ -295,25 +294,6 @@ impl LockTable {
             .min()
     }
 
-    /// Locks `key`, which must not be locked, for `holder`, ahead of all requests that wait for it.
-    pub fn reserve(&mut self, holder: Holder, key: LockKey, place: LogPosition) {
-        debug_assert!(!self.is_held(key), "only a free key can be reserved");
-        self.reservations -= 1;
-        let sequence = self.reservations;
-        self.join_queue(key, sequence);
-        self.sequence_of.insert(holder, sequence);
-        self.requests.insert(
-            sequence,
-            Request {
-                holder,
-                scope: Scope::of([key]),
-                granted: true,
-                place,
-            },
-        );
-        self.check();
-    }
-
     /// Locks the whole shard for `holder`, which is running already. Other holders continue only if their locks were
     /// granted before.
     pub fn seize(&mut self, holder: Holder, place: LogPosition) -> QueuePosition {
@@ -557,28 +537,6 @@ impl LockTable {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_reservation_precedes_all_waiting_requests() {
-        let mut table = LockTable::default();
-        assert!(table.request(Holder(1), keys(&[1, 2]), LogPosition::default()));
-        assert!(!table.request(Holder(2), keys(&[1]), LogPosition::default()));
-        assert!(!table.request(Holder(3), Scope::Everything, LogPosition::default()));
-        let (mut next, mut granted) = (Candidates::default(), Vec::new());
-        table.withdraw(Holder(1), &mut next);
-        assert!(!table.is_held(LockKey(1)));
-        table.reserve(Holder(9), LockKey(1), LogPosition::default());
-        assert!(table.is_held(LockKey(1)) && !table.is_held(LockKey(2)));
-        table.grant_among(next, &mut granted);
-        assert_eq!(granted, []);
-        table.release(Holder(9), &mut granted);
-        assert_eq!(granted, [Holder(2)]);
-        table.release(Holder(2), &mut granted);
-        assert_eq!(granted, [Holder(2), Holder(3)]);
-        assert!(table.is_held(LockKey(7)), "the whole shard is locked");
-        table.release(Holder(3), &mut granted);
-        assert!(table.is_empty());
-    }
 
     #[test]
     fn seizing_the_shard_respects_earlier_requests() {

@@ -38,7 +38,6 @@ pub mod script;
 mod serving;
 pub mod single_exec;
 pub mod slow;
-mod snapshot_reservations;
 pub mod stamp;
 mod submit;
 pub mod tasks;

@@ -24,7 +24,6 @@ use super::logged::Now;
 use super::paused_script::Paused;
 use super::script::ScriptRunner;
 use super::serving::Asker;
-use super::snapshot_reservations::SnapshotReservation;
 use super::stamp::ShardId;
 use super::turns::IfUnserved;
 use super::undo::{Uncommitted, holder_of};
@@ -37,11 +36,11 @@ use crate::command::spec::{Command, Reach, Run};
 use crate::command::table::{CommandId, table};
 use crate::effect::log_position::LogPosition;
 use crate::keyspace::key::Key;
+use crate::shard::Shard;
 use crate::shard::compression::Backlog;
 use crate::shard::context::ShardContext;
 use crate::shard::known_key::{KnownKey, MAX_KNOWN_KEYS};
 use crate::shard::waiting::WaiterId;
-use crate::shard::{DbIndex, Shard};
 use crate::spares::room_for;
 use crate::time::UnixMillis;
 
@@ -98,8 +97,6 @@ pub struct Participant {
     pub(super) paused: Option<Box<Paused>>,
     /// Writes of scripts that have locked only their own keys.
     pub(super) script_states: HashMap<Holder, Box<Uncommitted>, foldhash::fast::RandomState>,
-    /// Keys that are reserved for the snapshot.
-    pub(super) snapshot_reservations: Vec<SnapshotReservation>,
     pub(super) loan: LoanRole,
     pub(super) cold: ColdWaits,
     /// The keys of the running command, as far as its sender has hashed them.
@@ -129,7 +126,6 @@ impl Participant {
             script_runner: None,
             paused: None,
             script_states: HashMap::default(),
-            snapshot_reservations: Vec::new(),
 
             loan: LoanRole::None,
             cold: ColdWaits::default(),
@@ -155,13 +151,12 @@ impl Participant {
 
     /// True if a command of this core's own client may run right now, outside any block, provided that its values are in memory.
     #[inline]
-    pub fn may_run(&self, command: &Command, db: DbIndex, args: &Args<'_>) -> bool {
-        self.locks.is_empty() && !self.shard.is_walking() || self.has_free_keys(command, db, args)
+    pub fn may_run(&self, command: &Command, args: &Args<'_>) -> bool {
+        self.locks.is_empty() || self.has_free_keys(command, args)
     }
 
-    fn has_free_keys(&self, command: &Command, db: DbIndex, args: &Args<'_>) -> bool {
-        (self.locks.is_empty() || self.locks.is_free(&self.scope_of(command, args)))
-            && !self.awaits_snapshot(command, db, args)
+    fn has_free_keys(&self, command: &Command, args: &Args<'_>) -> bool {
+        self.locks.is_free(&self.scope_of(command, args))
     }
 
     /// Takes the blocks that were produced since the last call, with the core that each one goes to.
@@ -232,10 +227,10 @@ impl Participant {
         }
     }
 
-    /// True if no command has to wait for a lock or a snapshot, and no write may have to be undone.
+    /// True if no command has to wait for a lock, and no write may have to be undone.
     #[inline]
     pub(super) fn is_unhindered(&self) -> bool {
-        self.locks.is_empty() && !self.shard.is_walking() && self.script_states.is_empty()
+        self.locks.is_empty() && self.script_states.is_empty()
     }
 
     /// Records the reply of a command: a shared string, or the bytes from `start` on.
@@ -304,9 +299,6 @@ impl Participant {
     #[inline(never)]
     fn run_or_park(&mut self, block: &mut Block, first: usize, count: usize, turn: OpContext) {
         let now = turn.now;
-        if self.shard.is_walking() {
-            self.reserve_for_snapshot(block, first, count);
-        }
         match block.ops[first].kind {
             OpKind::Unlock(transaction) => {
                 debug_assert!(

@@ -247,7 +247,7 @@ impl Participant {
     fn may_begin(&self, mut commands: Commands<'_>, db: DbIndex, now: UnixMillis) -> bool {
         commands.next().is_some_and(|(entry, args)| {
             let row = table().row(entry.command);
-            self.may_run(row, db, &args)
+            self.may_run(row, &args)
                 && !needs_cold(&self.shard, row, db, &args, now, Some(entry.key))
         })
     }

@@ -162,9 +162,7 @@ impl Core {
         row: &Command,
         args: &Args<'_>,
     ) -> bool {
-        shard != self.me()
-            || request.must_travel
-            || !self.participant.may_run(row, request.db, args)
+        shard != self.me() || request.must_travel || !self.participant.may_run(row, args)
     }
 
     /// True if nothing keeps a command for `shard` from [running now](Core::run_now).

@@ -187,7 +187,7 @@ impl Core {
         if is_local
             && plan == Plan::One(self.me())
             && !request.must_travel
-            && self.participant.may_run(row, request.db, args)
+            && self.participant.may_run(row, args)
             && needs_of(self.shard_ref(), row, request.db, args, None, request.now).is_empty()
         {
             return self.try_at_home(id, wait, request.now, args, out);

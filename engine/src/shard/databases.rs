@@ -5,6 +5,7 @@
 
 use super::DbIndex;
 use crate::keyspace::database::Database;
+use crate::keyspace::long_entries::Progress;
 use crate::memory::Allocated;
 use crate::time::UnixMillis;
 use std::ops::{Index, IndexMut};
@@ -20,17 +21,17 @@ pub(super) struct Databases {
     unchanged_bytes: usize,
     /// Time of the last pass of expiry.
     time: UnixMillis,
-    /// Index of the database that a snapshot has chosen last. No other one has a partly saved entry.
+    /// Index of the database that a snapshot has chosen last, unless another one has a partly saved entry.
     walked: Option<usize>,
 }
 
 /// Stands for an index after several databases were borrowed for changes.
 const SEVERAL: usize = usize::MAX;
 
-/// Order of the databases in a snapshot. A partly saved entry comes first, as the sink takes one entry at a time. Cold values
+/// Order of the databases in a snapshot. A partly saved entry comes first, as the writer takes one entry at a time. Cold values
 /// come last.
 pub(super) fn walk_rank(database: &Database) -> impl Ord + use<> {
-    (!database.is_within_entry(), database.awaits_cold())
+    (database.walk_progress(), database.awaits_cold())
 }
 
 impl Databases {
@@ -97,14 +98,23 @@ impl Databases {
         let same = self
             .walked
             .filter(|index| is_walking(index) && !self.all[*index].awaits_cold());
-        self.walked = same.or_else(|| {
-            let indexes = self.in_use.iter().map(|db| db.0 as usize);
-            indexes
-                .filter(is_walking)
-                .min_by_key(|index| walk_rank(&self.all[*index]))
-        });
         self.changed = SEVERAL;
-        self.all.get_mut(self.walked?)
+        if let Some(same) = same {
+            return self.all.get_mut(same);
+        }
+        let indexes = self.in_use.iter().map(|db| db.0 as usize);
+        let mut walking = indexes.filter(|index| self.all[*index].is_walking());
+        let next = (walking.clone()).min_by_key(|index| walk_rank(&self.all[*index]));
+        let is_alone = walking.all(|index| {
+            Some(index) == next || self.all[index].walk_progress() == Progress::BetweenEntries
+        });
+        self.walked = next.filter(|_| is_alone);
+        self.all.get_mut(next?)
+    }
+
+    /// To be called when a database gets a partly saved entry from elsewhere.
+    pub(super) fn choose_walk_anew(&mut self) {
+        self.walked = None;
     }
 
     /// All databases, for changes that leave vacant ones vacant.

@@ -66,6 +66,7 @@ use waiting::WaitTable;
 use watch::{Presence, WatchTable};
 
 pub use crate::keyspace::database::MOST_PREFETCHED;
+pub use snapshot::WalkWatch;
 
 /// Maximum number of warnings kept for the server's log. Further ones are dropped.
 const MOST_WARNINGS: usize = 64;
@@ -133,7 +134,8 @@ pub struct Shard {
     set_aside: Vec<Database>,
     /// Databases into which a data set is loaded while the others are served; empty otherwise.
     stage: Databases,
-    is_walking: bool,
+    /// Set while a snapshot is running here.
+    walker: Option<snapshot::Walker>,
     /// Number of times that all databases were emptied at once.
     pub flushes: u64,
     /// Value of [`Shard::changed_elements`] when that last happened.
@@ -192,7 +194,7 @@ impl Shard {
             garbage: Garbage::default(),
             set_aside: Vec::new(),
             stage: Databases::default(),
-            is_walking: false,
+            walker: None,
             flushes: 0,
             changes_at_flush: 0,
             expiry: Default::default(),

@@ -1,8 +1,8 @@
 //! Values that move between keys and shards.
 
-use crate::keyspace::Entry;
+use super::snapshot::Unsaved;
+use crate::keyspace::{Detached, Entry};
 use crate::time::UnixMillis;
-use crate::value::string::StringValue;
 use crate::value::{Value, ValueRef};
 
 /// A value that moves to another shard, with its expiry and access clock.
@@ -14,20 +14,14 @@ pub struct Parcel {
     pub expiry: Option<UnixMillis>,
     /// Its access clock, 24 bits; `None` starts a new one at the destination.
     pub access: Option<u32>,
+    /// Set if a snapshot has yet to save the value. Dropping that cancels the snapshot.
+    pub(crate) unsaved: Option<Box<Unsaved>>,
 }
 
 impl Parcel {
     /// Copies an entry. The bytes of a large string are shared instead.
     pub(crate) fn copy(entry: Entry<'_>) -> Parcel {
-        let value = match entry.shared_string() {
-            Some(bytes) => Value::String(StringValue::Shared(bytes.clone())),
-            None => entry.copy_value(),
-        };
-        Parcel {
-            value,
-            expiry: entry.expiry(),
-            access: Some(entry.access()),
-        }
+        Parcel::new(entry.share_value(), entry.expiry()).with_access(Some(entry.access()))
     }
 
     /// A new value, without an access clock.
@@ -36,7 +30,19 @@ impl Parcel {
             value,
             expiry,
             access: None,
+            unsaved: None,
         }
+    }
+
+    /// Sets the access clock.
+    pub fn with_access(self, access: Option<u32>) -> Parcel {
+        Parcel { access, ..self }
+    }
+}
+
+impl From<Detached> for Parcel {
+    fn from(detached: Detached) -> Parcel {
+        Parcel::new(detached.value, detached.expiry).with_access(Some(detached.access))
     }
 }
 

@@ -27,7 +27,7 @@ impl Shard {
 
     /// True if partitions can come and go. A snapshot and the jobs of a tier belong to their core.
     pub fn may_move_partitions(&self) -> bool {
-        !self.is_walking && self.is_tier_at_rest()
+        !self.is_walking() && self.is_tier_at_rest()
     }
 
     /// Moves the keys of a partition to `other`, with all state about them.
@@ -101,7 +101,7 @@ impl Shard {
             compression: _,
             garbage: _,
             set_aside: _,
-            is_walking: _,
+            walker: _,
             flushes: _,
             expiry: _,
             undo: _,

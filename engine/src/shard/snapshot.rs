@@ -4,17 +4,43 @@
 //! Invariant: a snapshot begins only after the previous one has ended on this shard, even if that was cancelled.
 
 use super::databases::walk_rank;
+use super::parcel::Parcel;
 use super::tiering::tier_of;
 use super::{DbIndex, Shard};
 use crate::keyspace::Retired;
 use crate::keyspace::database::{Database, Discarded};
 use crate::keyspace::key::Key;
+use crate::keyspace::long_entries::{Progress, Save};
 use crate::keyspace::walk::Sink;
+use std::sync::{Arc, Weak};
+
+/// Keeps a shard's part in a snapshot open. The shard has one until its walk ends, and so has each unsaved value that leaves it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Walker(Arc<()>);
+
+/// Tells other threads when a shard's part in a snapshot is over, also for the values that have left it.
+#[derive(Debug)]
+pub struct WalkWatch(Weak<()>);
+
+impl WalkWatch {
+    /// True if no shard has work left for this part, other than a shard whose own part is not over.
+    pub fn is_over(&self) -> bool {
+        self.0.strong_count() == 0
+    }
+}
+
+/// What a snapshot needs to save a value where it arrives.
+#[derive(Debug)]
+pub(crate) struct Unsaved {
+    save: Save,
+    walker: Walker,
+}
 
 impl Shard {
     /// Starts a snapshot of the current data. `sink` creates the receiver for each database that is not empty.
-    pub fn begin_snapshot(&mut self, mut sink: impl FnMut(DbIndex) -> Box<dyn Sink>) {
-        assert!(!self.is_walking, "one snapshot at a time");
+    pub fn begin_snapshot(&mut self, mut sink: impl FnMut(DbIndex) -> Box<dyn Sink>) -> WalkWatch {
+        assert!(!self.is_walking(), "one snapshot at a time");
+        let walker = Walker::default();
         debug_assert!(
             self.set_aside.is_empty(),
             "the last snapshot has walked all databases that were set aside"
@@ -24,42 +50,58 @@ impl Shard {
                 database.skip_walk();
             } else {
                 database.begin_walk(sink(DbIndex(index as u32)));
-                self.is_walking = true;
+                self.walker = Some(walker.clone());
             }
         }
-        if let Some(tier) = self.tier.as_mut().filter(|_| self.is_walking) {
+        if let Some(tier) = self.tier.as_mut().filter(|_| self.walker.is_some()) {
             tier.begin_scan();
         }
+        WalkWatch(Arc::downgrade(&walker.0))
     }
 
     /// True while a snapshot is running on this shard, even if it was cancelled.
     #[inline]
     pub fn is_walking(&self) -> bool {
-        self.is_walking
+        self.walker.is_some()
     }
 
-    /// True if an entry has been saved only in part.
-    pub fn is_within_entry(&self) -> bool {
-        let mut databases = self.databases.in_use().chain(&self.set_aside);
-        self.is_walking && databases.any(Database::is_within_entry)
+    /// What the running snapshot is doing.
+    pub fn walk_progress(&self) -> Progress {
+        let databases = self.databases.in_use().chain(&self.set_aside);
+        let progress = databases.map(Database::walk_progress).min();
+        progress.unwrap_or(Progress::BetweenEntries)
     }
 
-    /// See [`Database::awaits_loan`].
-    pub(crate) fn walk_awaits_loan(&self) -> bool {
-        self.databases.in_use().any(Database::awaits_loan)
+    /// Moves a value out of its key; see [`Database::remove_with_save`].
+    pub(super) fn remove_with_save(&mut self, db: DbIndex, key: Key<'_>) -> Option<Parcel> {
+        let (detached, save) = self.database_mut(db).remove_with_save(key)?;
+        let mut parcel = Parcel::from(detached);
+        parcel.unsaved = save.map(|save| {
+            let walker = self.walker.clone().expect("a walk has kept the value");
+            Box::new(Unsaved { save, walker })
+        });
+        Some(parcel)
+    }
+
+    /// Takes over the saving of the value that was just put under `key`. If the walk had ended here, it goes on.
+    #[cold]
+    pub(super) fn resume_save(&mut self, db: DbIndex, key: Key<'_>, unsaved: Unsaved) {
+        self.walker.get_or_insert(unsaved.walker);
+        self.database_mut(db).resume_save(key, unsaved.save);
+        self.databases.choose_walk_anew();
     }
 
     /// See [`Database::is_kept_for_walk`].
     #[inline]
     pub fn is_kept_for_walk(&self, db: DbIndex, key: Key<'_>) -> bool {
-        self.is_walking && self.database(db).is_kept_for_walk(key)
+        self.is_walking() && self.database(db).is_kept_for_walk(key)
     }
 
     /// Number of bytes that are in use only because a snapshot has not saved them yet: values deleted or replaced since
     /// the cut.
     #[inline]
     pub fn bytes_for_snapshot(&self) -> usize {
-        if !self.is_walking {
+        if !self.is_walking() {
             return 0;
         }
         let databases = self.databases.in_use().chain(&self.set_aside);
@@ -74,7 +116,7 @@ impl Shard {
             .chain(self.databases.next_to_walk())
             .filter(|db| db.is_walking());
         let next = walked.min_by_key(|db| walk_rank(db));
-        self.is_walking = next.is_some();
+        self.walker.take_if(|_| next.is_none());
         let mut saved = Vec::new();
         match next {
             Some(database) if database.awaits_cold() => self.scan_some(),
@@ -99,10 +141,10 @@ impl Shard {
             self.forgive_overdraft();
         }
         debug_assert!(
-            self.is_walking || self.set_aside.is_empty(),
+            self.is_walking() || self.set_aside.is_empty(),
             "nothing is set aside without a snapshot"
         );
-        self.is_walking
+        self.is_walking()
     }
 
     /// Cancels the snapshot.

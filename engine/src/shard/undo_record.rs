@@ -300,13 +300,8 @@ impl Shard {
         let Some(removed) = self.database_mut(db).remove(key) else {
             return false;
         };
-        let parcel = Parcel {
-            value: removed.value,
-            expiry: removed.expiry,
-            access: Some(removed.access),
-        };
         if let Some(record) = &mut self.undo {
-            record.push(db, key, Former::Entry(Some(parcel)));
+            record.push(db, key, Former::Entry(Some(Parcel::from(removed))));
         }
         true
     }

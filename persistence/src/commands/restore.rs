@@ -234,11 +234,7 @@ fn restore(
         if context.log().is_read {
             log_portably(context, args, &options, expiry, &value);
         }
-        let parcel = Parcel {
-            value,
-            expiry,
-            access: options.access(context.limits(), now),
-        };
+        let parcel = Parcel::new(value, expiry).with_access(options.access(context.limits(), now));
         context.install(key, parcel, Event::generic("restore"));
     }
     reply.ok();

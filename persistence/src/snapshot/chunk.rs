@@ -1,11 +1,13 @@
 //! Encodes the entries of one database of a shard as chunks of a snapshot. A long value gets chunks of its own and is encoded
-//! piece by piece, in between other entries.
+//! piece by piece, in between other entries, on whichever core has it.
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use engine::keyspace::HashSeed;
 use engine::keyspace::entry::{Entry, EntryMut};
+use engine::keyspace::long_entries::LongSink;
 use engine::keyspace::walk::Head;
 use engine::keyspace::walk::Sink;
 use engine::packed::listpack::Backlens;
@@ -26,6 +28,8 @@ const FULL: usize = 128 << 10;
 const SLACK: usize = 16 << 10;
 /// Initial capacity of a chunk's buffer.
 pub const ROOM: usize = FULL + SLACK;
+/// Unwritten bytes of a long entry from which it has no room for further pieces.
+const MAX_UNWRITTEN: usize = 1 << 20;
 
 /// Usage data to store with each key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,12 +58,14 @@ pub struct Encoding {
 }
 
 /// Origin of a chunk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Source {
-    /// Shard that contains the entries.
+    /// Shard that had the entries at the cut.
     pub shard: u16,
     /// Number of the [`ChunkMaker`], unique within a snapshot.
     pub number: u32,
+    /// Number of a long entry among those of that maker, from 1 on.
+    pub long_entry: u64,
 }
 
 /// Relation of a chunk to a long entry that is split.
@@ -88,10 +94,36 @@ pub struct Chunk {
     pub source: Source,
     /// Relation to a long entry.
     pub part: Part,
+    /// Set for a piece of a long entry.
+    pub unwritten: Option<Unwritten>,
+}
+
+/// Counts a chunk among the unwritten bytes of its long entry, until it is dropped.
+#[derive(Debug)]
+pub struct Unwritten {
+    total: Arc<AtomicUsize>,
+    bytes: usize,
+}
+
+impl Unwritten {
+    fn new(total: &Arc<AtomicUsize>, bytes: usize) -> Unwritten {
+        total.fetch_add(bytes, Relaxed);
+        let total = total.clone();
+        Unwritten { total, bytes }
+    }
+}
+
+impl Drop for Unwritten {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Relaxed);
+    }
 }
 
 /// Receiver of the chunks. Dropped after the last one.
-pub trait Outlet: Send {
+pub trait Outlet: Send + 'static {
+    /// Returns a further outlet to the same receiver, for one long entry. It may change its thread.
+    fn for_long_entry(&self) -> Self;
+
     /// Returns an empty buffer for the next chunk, for example that of a chunk that was already written.
     fn buffer(&mut self) -> Vec<u8> {
         Vec::new()
@@ -143,11 +175,32 @@ impl From<Vec<u8>> for Draft {
     }
 }
 
-/// A long entry that is being encoded.
-struct Open {
-    pieces: Pieces,
-    draft: Draft,
-    has_left: bool,
+impl Draft {
+    /// An empty draft in one of the outlet's buffers.
+    fn in_buffer_of(outlet: &mut impl Outlet) -> Draft {
+        let mut bytes = outlet.buffer();
+        bytes.reserve(ROOM);
+        bytes.into()
+    }
+
+    /// Adds the selection of a database.
+    fn selecting(mut self, db: u32, version: Version) -> Draft {
+        let mut writer = Writer::new(&mut self.bytes, version, false);
+        writer.raw(&[opcode::SELECT_DB]);
+        writer.number(db.into());
+        self
+    }
+
+    fn into_chunk(self, keys: u64, source: Source, part: Part) -> Chunk {
+        Chunk {
+            bytes: self.bytes,
+            postponed: self.postponed,
+            keys,
+            source,
+            part,
+            unwritten: None,
+        }
+    }
 }
 
 /// Encoder for the entries of a database.
@@ -158,7 +211,8 @@ pub struct ChunkMaker<O: Outlet> {
     /// Complete entries that were not sent yet, and their number.
     draft: Draft,
     keys: u64,
-    open: Option<Open>,
+    /// Number of long entries so far.
+    long_entries: u64,
     /// True after a cold node could not be read. No further chunk is sent.
     has_failed: bool,
     /// True until a chunk has been [`FULL`]. Until then, the buffer grows with its entries: each database of each shard has one,
@@ -176,41 +230,25 @@ impl<O: Outlet> ChunkMaker<O> {
             source,
             draft: Draft::default(),
             keys: 0,
-            open: None,
+            long_entries: 0,
             has_failed: false,
             has_own_buffer: true,
             outlet,
         }
     }
 
-    /// Returns an empty buffer.
-    fn room(&mut self) -> Vec<u8> {
-        let mut bytes = self.outlet.buffer();
-        bytes.reserve(ROOM);
-        bytes
-    }
-
     /// Returns a buffer that begins with the selection of the database.
     fn begin(&mut self) -> Draft {
-        let bytes = self.room();
-        self.select_in(bytes)
-    }
-
-    fn select_in(&self, mut bytes: Vec<u8>) -> Draft {
-        let mut writer = Writer::new(&mut bytes, self.encoding.version, false);
-        writer.raw(&[opcode::SELECT_DB]);
-        writer.number(self.db.into());
-        bytes.into()
+        Draft::in_buffer_of(&mut self.outlet).selecting(self.db, self.encoding.version)
     }
 
     fn begin_entry(&mut self) {
         if self.keys == 0 {
-            let bytes = if self.has_own_buffer {
-                Vec::new()
+            self.draft = if self.has_own_buffer {
+                Draft::default().selecting(self.db, self.encoding.version)
             } else {
-                self.room()
+                self.begin()
             };
-            self.draft = self.select_in(bytes);
         }
     }
 
@@ -241,50 +279,8 @@ impl<O: Outlet> ChunkMaker<O> {
     }
 
     fn send(&mut self, draft: Draft, keys: u64, part: Part) {
-        if self.has_failed {
-            return;
-        }
-        let source = self.source;
-        self.outlet.take(Chunk {
-            bytes: draft.bytes,
-            postponed: draft.postponed,
-            keys,
-            source,
-            part,
-        });
-    }
-
-    /// Writes the next piece of a long entry. Returns true if more follow.
-    fn write_piece(
-        &mut self,
-        pieces: &mut Pieces,
-        mut entry: EntryMut<'_>,
-        draft: &mut Draft,
-    ) -> bool {
-        let written = pieces.write_next(entry.reborrow(), &mut self.encoding.writer(draft));
-        written.unwrap_or_else(|_| {
-            entry.end_past_read();
-            self.has_failed = true;
-            self.outlet.fail();
-            false
-        })
-    }
-
-    /// Begins a long entry: writes everything that precedes its elements.
-    fn open(&mut self, entry: Entry<'_>) -> Open {
-        let mut draft = self.begin();
-        if self.outlet.needs_groups_first()
-            && let Some(empty) = stream_without_entries(entry, self.encoding.version)
-        {
-            draft.bytes.push(opcode::AUX);
-            self.encoding.writer(&mut draft).string(&empty);
-        }
-        let pieces = self.encoding.begin_pieces(entry, &mut draft);
-        let has_left = false;
-        Open {
-            pieces,
-            draft,
-            has_left,
+        if !self.has_failed {
+            self.outlet.take(draft.into_chunk(keys, self.source, part));
         }
     }
 }
@@ -331,11 +327,22 @@ impl Encoding {
     }
 
     /// Writes everything that precedes the elements of a long entry.
-    fn begin_pieces(self, entry: Entry<'_>, draft: &mut Draft) -> Pieces {
+    fn begin_pieces(self, head: Head<'_>, entry: Entry<'_>, draft: &mut Draft) -> Pieces {
         let mut writer = self.writer(draft);
         let layout = Pieces::layout(entry, self.version);
-        write_head(entry.into(), layout, self.usage, &mut writer);
+        write_head(head, layout, self.usage, &mut writer);
         Pieces::begin(entry, &mut writer)
+    }
+
+    /// Writes the next piece of a long entry. Returns true if more follow, and `None` if a cold node could not be read.
+    fn write_piece(
+        self,
+        pieces: &mut Pieces,
+        mut entry: EntryMut<'_>,
+        draft: &mut Draft,
+    ) -> Option<bool> {
+        let written = pieces.write_next(entry.reborrow(), &mut self.writer(draft));
+        written.inspect_err(|_| entry.end_past_read()).ok()
     }
 }
 
@@ -349,10 +356,16 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
             entry.begin_past_read();
         }
         if entry.entry().past_read_left().is_some() {
-            let mut pieces = self.encoding.begin_pieces(entry.entry(), &mut self.draft);
-            let mut draft = std::mem::take(&mut self.draft);
-            while self.write_piece(&mut pieces, entry.reborrow(), &mut draft) {}
-            self.draft = draft;
+            let (encoding, draft) = (self.encoding, &mut self.draft);
+            let mut pieces = encoding.begin_pieces(entry.entry().into(), entry.entry(), draft);
+            let mut has_more = Some(true);
+            while has_more == Some(true) {
+                has_more = encoding.write_piece(&mut pieces, entry.reborrow(), draft);
+            }
+            if has_more.is_none() {
+                self.has_failed = true;
+                self.outlet.fail();
+            }
         } else {
             self.encoding.write(entry.entry(), &mut self.draft);
         }
@@ -395,37 +408,27 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
         self.outlet.fail();
     }
 
-    fn upcoming(&self) -> Vec<Arc<Piece>> {
-        self.open
-            .iter()
-            .flat_map(|open| open.pieces.upcoming())
-            .cloned()
-            .collect()
-    }
-
     fn is_long(&self, entry: Entry<'_>) -> bool {
         is_long(entry) && self.outlet.wants(entry.key())
     }
 
-    fn piece(&mut self, entry: EntryMut<'_>) -> bool {
-        let open = self.open.take();
-        let mut open = open.unwrap_or_else(|| self.open(entry.entry()));
-        let has_more = self.write_piece(&mut open.pieces, entry, &mut open.draft);
-        match (has_more, open.has_left) {
-            (false, true) => self.send(open.draft, 1, Part::Last),
-            (false, false) => self.send(open.draft, 1, Part::Whole),
-            (true, has_left) if open.draft.bytes.len() >= FULL => {
-                let full = std::mem::replace(&mut open.draft, self.room().into());
-                self.send(full, 0, if has_left { Part::Middle } else { Part::First });
-                open.has_left = true;
-                self.open = Some(open);
-            }
-            (true, _) => self.open = Some(open),
-        }
-        if !has_more {
-            self.outlet.note_key();
-        }
-        has_more
+    fn begin_long(&mut self, head: Head<'_>) -> Box<dyn LongSink> {
+        self.long_entries += 1;
+        Box::new(LongMaker {
+            db: self.db,
+            key: head.key.into(),
+            expiry: head.expiry,
+            access: head.access,
+            encoding: self.encoding,
+            source: Source {
+                long_entry: self.long_entries,
+                ..self.source
+            },
+            open: None,
+            has_sent: false,
+            unwritten_bytes: Arc::default(),
+            outlet: self.outlet.for_long_entry(),
+        })
     }
 
     fn end(mut self: Box<Self>) {
@@ -435,6 +438,96 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
         if !self.has_failed {
             self.outlet.end();
         }
+    }
+}
+
+/// Encoder for one long entry, with its database, key, expiry and access clock at the cut.
+struct LongMaker<O: Outlet> {
+    db: u32,
+    key: Box<[u8]>,
+    expiry: Option<UnixMillis>,
+    access: u32,
+    encoding: Encoding,
+    source: Source,
+    /// Set between the first piece and the last.
+    open: Option<Open>,
+    /// True after the first chunk.
+    has_sent: bool,
+    unwritten_bytes: Arc<AtomicUsize>,
+    outlet: O,
+}
+
+/// The progress within a long entry.
+struct Open {
+    pieces: Pieces,
+    draft: Draft,
+}
+
+impl<O: Outlet> LongMaker<O> {
+    /// Writes everything that precedes the elements.
+    fn open(&mut self, entry: Entry<'_>) -> Open {
+        let version = self.encoding.version;
+        let mut draft = Draft::in_buffer_of(&mut self.outlet).selecting(self.db, version);
+        if self.outlet.needs_groups_first()
+            && let Some(empty) = stream_without_entries(entry, version)
+        {
+            draft.bytes.push(opcode::AUX);
+            self.encoding.writer(&mut draft).string(&empty);
+        }
+        let head = Head {
+            key: &self.key,
+            expiry: self.expiry,
+            access: self.access,
+        };
+        let pieces = self.encoding.begin_pieces(head, entry, &mut draft);
+        Open { pieces, draft }
+    }
+
+    fn send(&mut self, draft: Draft, is_last: bool) {
+        let part = match (std::mem::replace(&mut self.has_sent, true), is_last) {
+            (false, true) => Part::Whole,
+            (false, false) => Part::First,
+            (true, false) => Part::Middle,
+            (true, true) => Part::Last,
+        };
+        let mut chunk = draft.into_chunk(is_last.into(), self.source, part);
+        chunk.unwritten = Some(Unwritten::new(&self.unwritten_bytes, chunk.bytes.len()));
+        self.outlet.take(chunk);
+    }
+}
+
+impl<O: Outlet> LongSink for LongMaker<O> {
+    fn piece(&mut self, entry: EntryMut<'_>) -> bool {
+        let open = self.open.take();
+        let mut open = open.unwrap_or_else(|| self.open(entry.entry()));
+        let Open { pieces, draft } = &mut open;
+        match self.encoding.write_piece(pieces, entry, draft) {
+            Some(true) => {
+                if draft.bytes.len() >= FULL {
+                    let full = std::mem::replace(draft, Draft::in_buffer_of(&mut self.outlet));
+                    self.send(full, false);
+                }
+                self.open = Some(open);
+            }
+            Some(false) => {
+                self.send(open.draft, true);
+                self.outlet.note_key();
+                self.outlet.end();
+            }
+            None => self.outlet.fail(),
+        }
+        self.open.is_some()
+    }
+
+    fn has_room(&self) -> bool {
+        self.unwritten_bytes.load(Relaxed) < MAX_UNWRITTEN
+    }
+
+    fn upcoming(&self) -> Vec<Arc<Piece>> {
+        let open = self.open.iter();
+        open.flat_map(|open| open.pieces.upcoming())
+            .cloned()
+            .collect()
     }
 }
 

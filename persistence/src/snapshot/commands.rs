@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use engine::packed::listpack::Listpack;
 use engine::resp::reply::{Protocol, ReplyWriter};
 
-use super::chunk::{Chunk, Part};
+use super::chunk::{Chunk, Part, Source};
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
 use crate::rdb::skip::skip;
@@ -41,7 +41,7 @@ pub fn encode(words: &[&[u8]], out: &mut Vec<u8>) {
 #[derive(Default)]
 pub struct CommandMaker {
     /// The incomplete value of each source.
-    open: HashMap<u32, LongValue>,
+    open: HashMap<Source, LongValue>,
 }
 
 impl CommandMaker {
@@ -57,7 +57,7 @@ impl CommandMaker {
             Part::First => LongValue::new(Head::read(&mut reader)?),
             Part::Middle | Part::Last => self
                 .open
-                .remove(&chunk.source.number)
+                .remove(&chunk.source)
                 .ok_or(reader.fault(FaultKind::Truncated))?,
         };
         value.take(
@@ -66,7 +66,7 @@ impl CommandMaker {
             out,
         )?;
         if chunk.part != Part::Last {
-            self.open.insert(chunk.source.number, value);
+            self.open.insert(chunk.source, value);
         }
         Ok(())
     }
@@ -416,7 +416,6 @@ mod tests {
 
     use super::*;
     use crate::rdb::writer::Writer;
-    use crate::snapshot::chunk::Source;
 
     /// The arguments after the key, of all commands.
     impl Commands for Vec<Vec<u8>> {
@@ -438,17 +437,14 @@ mod tests {
             (Part::Middle, cuts[0]..cuts[1]),
             (Part::Last, cuts[1]..bytes.len()),
         ] {
-            let source = Source {
-                shard: 0,
-                number: 0,
-            };
             maker.take(
                 &Chunk {
                     bytes: bytes[range].to_vec(),
                     postponed: Default::default(),
                     keys: 0,
-                    source,
+                    source: Source::default(),
                     part,
+                    unwritten: None,
                 },
                 &mut words,
             )?;

@@ -60,7 +60,10 @@ mod tests {
     use super::*;
 
     fn chunk(number: u32, part: Part, byte: u8) -> Chunk {
-        let source = Source { shard: 0, number };
+        let source = Source {
+            number,
+            ..Source::default()
+        };
         let (bytes, keys) = (vec![byte], 0);
         Chunk {
             bytes,
@@ -68,6 +71,7 @@ mod tests {
             keys,
             source,
             part,
+            unwritten: None,
         }
     }
 

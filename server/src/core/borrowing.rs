@@ -140,7 +140,6 @@ pub(crate) fn needs_owner_before(lender: &ServerCore, planned: SteadyMillis) -> 
     !context.outgoing.dirty.is_empty()
         || !context.outgoing.output.is_empty()
         || lender.pubsub.batching.next().is_some()
-        || context.engine.has_snapshot_reservations()
         || context.engine.shard_ref().retired() > 0
         || lender.next_wake() < planned
 }

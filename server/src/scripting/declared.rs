@@ -3,7 +3,6 @@
 use super::SharedScripting;
 use crate::core::context::CoreContext;
 use engine::command::args::Args;
-use engine::command::flags::Flags;
 use engine::command::head::ScriptBy;
 use engine::command::table::{CommandId, table};
 use lua::{Script, ScriptFlags, Sha};
@@ -28,9 +27,7 @@ pub fn declared(context: &CoreContext, command: CommandId, args: &Args<'_>) -> O
     let SharedScripting {
         cache, libraries, ..
     } = &context.process.scripting;
-    let Declarations {
-        scripts, functions, ..
-    } = &mut *context.declarations.borrow_mut();
+    let Declarations { scripts, functions } = &mut *context.declarations.borrow_mut();
     if names_function(command) {
         functions.get(libraries.generation(), named, || {
             Some(libraries.find(named)?.1.flags)
@@ -66,63 +63,37 @@ pub(crate) fn mentions(
     })
 }
 
-/// True if the command is a script or function that names RENAME, RENAMENX or MOVE.
-pub(crate) fn may_move_values(context: &CoreContext, command: CommandId, args: &Args<'_>) -> bool {
-    if table().row(command).flags.contains(Flags::READONLY) {
-        return false;
-    }
-    let search = || mentions(context, command, args, &[b"rename", b"'move'", b"\"move\""]);
-    let scripting = &context.process.scripting;
-    let known = &mut *context.declarations.borrow_mut();
-    let found = match (table().row(command).script_by(), args.get(1)) {
-        (Some(ScriptBy::Digest), Some(digest)) => {
-            known
-                .moving_scripts
-                .get(scripting.cache.generation(), digest, search)
-        }
-        (Some(ScriptBy::Function), Some(name)) => {
-            known
-                .moving_functions
-                .get(scripting.libraries.generation(), name, search)
-        }
-        _ => search(),
-    };
-    found.unwrap_or(false)
-}
-
-/// The properties that one core has looked up. Gates ask for them with each call, and all cores share the locks of the cache and of
+/// The flags that one core has looked up. Gates ask for them with each call, and all cores share the locks of the cache and of
 /// the libraries.
 #[derive(Default)]
 pub(crate) struct Declarations {
-    scripts: Known<ScriptFlags>,
-    functions: Known<ScriptFlags>,
-    moving_scripts: Known<bool>,
-    moving_functions: Known<bool>,
+    scripts: Known,
+    functions: Known,
 }
 
-/// A property by name. Nothing is replaced or removed within a generation, but scripts are added, so an absence is not kept.
+/// Flags by name. Nothing is replaced or removed within a generation, but scripts are added, so an absence is not kept.
 #[derive(Default)]
-struct Known<T> {
+struct Known {
     generation: u64,
-    by_name: HashMap<Box<[u8]>, T, foldhash::fast::RandomState>,
+    by_name: HashMap<Box<[u8]>, ScriptFlags, foldhash::fast::RandomState>,
 }
 
-impl<T: Copy> Known<T> {
+impl Known {
     fn get(
         &mut self,
         generation: u64,
         name: &[u8],
-        look_up: impl FnOnce() -> Option<T>,
-    ) -> Option<T> {
+        look_up: impl FnOnce() -> Option<ScriptFlags>,
+    ) -> Option<ScriptFlags> {
         if std::mem::replace(&mut self.generation, generation) != generation
             || self.by_name.len() > MOST_KNOWN
         {
             self.by_name.clear();
         }
         self.by_name.get(name).copied().or_else(|| {
-            let property = look_up()?;
-            self.by_name.insert(name.into(), property);
-            Some(property)
+            let flags = look_up()?;
+            self.by_name.insert(name.into(), flags);
+            Some(flags)
         })
     }
 }

@@ -84,8 +84,6 @@ pub(crate) struct ClientInput {
     pub(super) has_ended_late: bool,
     /// The shards' verdict, if the next blocking command is a [late pop](super::late_pop).
     pub(super) checked_pop: Option<Past>,
-    /// True if the next command has had its [`Hold::Snapshot`].
-    pub(crate) has_awaited_snapshot: bool,
     /// Time at which the last bytes were received.
     pub(super) received_at: SteadyMillis,
 }
@@ -116,7 +114,6 @@ impl Default for ClientInput {
             has_ended: false,
             has_ended_late: false,
             checked_pop: None,
-            has_awaited_snapshot: false,
             received_at: SteadyMillis(0),
         }
     }

@@ -174,8 +174,6 @@ pub enum Hold {
     Turn,
     /// The shards are asked whether a blocking pop that is late may run.
     LatePop,
-    /// A command waits until the running snapshot has saved the values that it moves.
-    Snapshot,
     /// The client moves to another core, once its earlier commands are answered.
     Handover,
     /// The connection is about to be closed. Further input is ignored.

@@ -2,7 +2,6 @@
 
 use super::decode::Decoding;
 use super::flush::FlushReplies;
-use super::moves::HeldMove;
 use super::save::Saving;
 use super::walk::Walk;
 use crate::core::context::CoreContext;
@@ -14,8 +13,6 @@ pub(crate) struct CoreSnapshots {
     pub(super) saving: Vec<Saving>,
     /// Progress of the running snapshot on this core's shard.
     pub(super) walk: Option<Walk>,
-    /// Clients of any core that wait until the walk has saved a value.
-    pub(super) held_moves: Vec<HeldMove>,
     /// Batch of a loaded file that this core is decoding.
     pub(super) decoding: Option<Decoding>,
     /// Value of the shard's counter of FLUSHALLs when it was last checked for running snapshots.
@@ -45,9 +42,6 @@ impl CoreSnapshots {
     /// Saves or loads keys for one time slice.
     pub(super) fn run_slice(&mut self, context: &mut CoreContext) {
         let walks = context.engine.shard_ref().is_walking() && self.walk_for_snapshot(context);
-        if !self.held_moves.is_empty() {
-            self.continue_moves(context);
-        }
         let kept = context.engine.shard_ref().bytes_for_snapshot();
         context
             .process

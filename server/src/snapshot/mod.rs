@@ -11,7 +11,6 @@ pub(crate) mod core_state;
 pub mod decode;
 pub(crate) mod flush;
 pub(crate) mod gates;
-pub(crate) mod moves;
 pub(crate) mod refusal;
 pub mod reload;
 pub mod save;

@@ -3,8 +3,8 @@
 
 use super::core_state::CoreSnapshots;
 use crate::core::context::CoreContext;
-use crate::log::shipping::waits_for_disk;
 use crate::tier;
+use engine::keyspace::long_entries::Progress;
 use engine::time::SteadyMillis;
 use runtime::clock::Instant;
 use runtime::run_delay::RunDelay;
@@ -34,9 +34,6 @@ const REST: Duration = Duration::from_micros(500);
 /// Time for which clients count as active after their last command. Deliberately longer than a time slice of the scheduler, as
 /// client programs that wait for a processor can't send commands.
 const LATELY: Duration = Duration::from_millis(10);
-
-/// Pause while a command waits for an entry that the snapshot has to save first.
-const SHORT_REST: Duration = Duration::from_micros(100);
 
 /// Maximum additional pause on a busy machine. It is multiplied by the share of time that this core waits for a processor.
 /// Without it, the walk would take processor time that other cores and client programs need.
@@ -96,7 +93,7 @@ impl CoreSnapshots {
         };
         let mut walk = self.walk.take().unwrap_or_else(|| Walk {
             transfer: running.transfer.clone(),
-            paid: 0,
+            paid: running.transfer.keys_of(context.me()),
             not_before: context.steady,
             rests_until: Instant::now(),
             served: context.statistics.served(),
@@ -108,10 +105,9 @@ impl CoreSnapshots {
         walk.is_resting = false;
         // Deleted values add to the memory while a disk that has stopped lets no chunk be sent.
         walk.transfer.check_memory();
-        let is_awaited = context.engine.has_snapshot_reservations() || !self.held_moves.is_empty();
         if walk.transfer.is_given_up() {
             context.engine.shard().give_up_snapshot();
-        } else if !is_awaited && !may_walk(context, &walk) || tier::holds_snapshot(context) {
+        } else if !may_walk(context, &walk) || tier::holds_snapshot(context) {
             self.walk = Some(walk);
             return false;
         }
@@ -138,21 +134,16 @@ impl CoreSnapshots {
                 .checked_sub(now - began)
                 .filter(|_| has_steps)
                 .zip(Some(now));
-            let rest = match is_awaited {
+            let rest = match running.purpose {
                 _ if walk.unfinished.is_some() => Duration::ZERO,
-                // With `appendfsync always` the waiting command also delays the replies of all later writes, as the log keeps
-                // their order.
-                true if waits_for_disk(context) => Duration::ZERO,
-                true => SHORT_REST,
                 // Writes are buffered for replicas until the snapshot ends, so a longer one needs more memory.
-                false if running.purpose == Purpose::Replicas => REST,
-                false => REST + REST_OF_BUSY.mul_f64(walk.run_delay.share(now)),
+                Purpose::Replicas => REST,
+                _ => REST + REST_OF_BUSY.mul_f64(walk.run_delay.share(now)),
             };
             walk.rests_until = now + rest;
             self.walk = Some(walk);
             return true;
         }
-        walk.transfer.walker_ended();
         false
     }
 
@@ -167,18 +158,25 @@ impl CoreSnapshots {
         let walk = self.walk.as_ref();
         let walk = walk.map(|walk| SteadyMillis(walk.not_before.0.max(context.steady.0 + 1)));
         walk.or_else(|| {
-            context
-                .awaits_turn()
-                .then_some(SteadyMillis(context.steady.0 + 1))
+            // The walk begins again when an unsaved value arrives.
+            let is_due = context.awaits_turn() || context.engine.shard_ref().is_walking();
+            is_due.then_some(SteadyMillis(context.steady.0 + 1))
         })
     }
 }
 
-/// True if the writer thread keeps up and `rdb-key-save-delay` permits a slice. The caller skips this check while a command
-/// waits for an entry, as neither its client nor the log may depend on a slow receiver.
+/// True if the writer thread keeps up and `rdb-key-save-delay` permits a slice.
 fn may_walk(context: &CoreContext, walk: &Walk) -> bool {
-    let is_within_entry = context.engine.shard_ref().is_within_entry();
-    walk.transfer.has_room(context.me(), is_within_entry) && context.steady >= walk.not_before
+    has_room(context, &walk.transfer) && context.steady >= walk.not_before
+}
+
+/// True if the writer thread keeps up.
+fn has_room(context: &CoreContext, transfer: &Transfer) -> bool {
+    match context.engine.shard_ref().walk_progress() {
+        Progress::WithinEntry => true,
+        Progress::AwaitsWriter => false,
+        Progress::BetweenEntries => transfer.has_room(),
+    }
 }
 
 /// True if the walk has to pause for clients.
@@ -197,12 +195,10 @@ fn walk_for(context: &mut CoreContext, walk: &mut Walk, slice: Slice) -> bool {
     let (end, chunks) = (Instant::now() + slice.time, transfer.chunks_of(me));
     let is_over = || transfer.chunks_of(me) - chunks >= slice.chunks || Instant::now() >= end;
     let delay = i64::from(context.settings.testing.rdb_key_save_delay);
-    let is_writer_behind = |context: &CoreContext| {
-        transfer.chunks_of(me) > chunks
-            && !transfer.has_room(me, context.engine.shard_ref().is_within_entry())
-    };
+    let is_writer_behind =
+        |context: &CoreContext| transfer.chunks_of(me) > chunks && !has_room(context, &transfer);
     let had_jobs = tier::has_jobs(context);
-    while context.engine.walk_some(context.now) {
+    while context.engine.shard().walk_some() {
         if delay != 0 && apply_save_delay(context, walk, delay)
             || is_over()
             || is_writer_behind(context)

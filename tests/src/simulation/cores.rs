@@ -103,7 +103,6 @@ impl SimCore {
     pub(super) fn is_idle(&self) -> bool {
         self.inbox.is_empty()
             && self.answers.is_empty()
-            && !self.engine.has_snapshot_reservations()
             && !self.engine.has_outgoing()
             && !self.engine.has_paused()
             && self

@@ -1,10 +1,11 @@
-//! Long-running snapshots during a simulated run. Each entry is written in several pieces, so an operation that renames it has
-//! to wait.
+//! Long-running snapshots during a simulated run. Each entry is written in several pieces, between which commands may rename it or
+//! lend it to another core.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use engine::keyspace::entry::{Entry, EntryMut};
+use engine::keyspace::long_entries::LongSink;
 use engine::keyspace::walk::Head;
 use engine::keyspace::walk::Sink;
 use engine::keyspace::{DbIndex, HashSeed};
@@ -13,17 +14,20 @@ use engine::random::Random;
 use engine::value::ValueRef;
 use persistence::tier::CODEC;
 
-use super::client::NOW;
 use super::disk::uncounted;
 
 /// Number of pieces per entry.
 const PIECES: usize = 3;
 
-/// Checks that an entry does not change between its first and its last piece, and that each is saved once, as it was at the cut.
+/// Checks that each entry is saved once, as it was at the cut.
 struct Watchful {
-    /// Current entry with its original value, and the number of remaining pieces.
-    open: Option<(Vec<u8>, String, usize)>,
     unsaved: BTreeMap<Vec<u8>, String>,
+}
+
+/// Checks that an entry is as it was at the cut for each of its pieces.
+struct WatchfulOfEntry {
+    at_cut: Option<String>,
+    pieces_left: usize,
 }
 
 impl Watchful {
@@ -55,31 +59,25 @@ impl Sink for Watchful {
         true
     }
 
-    fn piece(&mut self, entry: EntryMut<'_>) -> bool {
-        let now = (entry.key(), format!("{:?}", entry.value().to_owned()));
-        let begin = || (now.0.to_vec(), now.1.clone(), PIECES);
-        let (key, value, left) = self.open.take().unwrap_or_else(begin);
-        assert_eq!(
-            (key.as_slice(), &value),
-            (now.0, &now.1),
-            "an entry changed between its pieces"
-        );
-        let left = left - 1;
-        if left > 0 {
-            self.open = Some((key, value, left));
-        } else {
-            self.entry(entry);
-        }
-        left > 0
+    fn begin_long(&mut self, head: Head<'_>) -> Box<dyn LongSink> {
+        Box::new(WatchfulOfEntry {
+            at_cut: self.unsaved.remove(head.key),
+            pieces_left: PIECES,
+        })
     }
 
     fn end(self: Box<Self>) {
-        assert!(self.open.is_none(), "the last entry lacks pieces");
-        assert!(
-            self.unsaved.is_empty(),
-            "the snapshot lacks {:?}",
-            self.unsaved
-        );
+        let unsaved = self.unsaved;
+        assert!(unsaved.is_empty(), "the snapshot lacks {unsaved:?}");
+    }
+}
+
+impl LongSink for WatchfulOfEntry {
+    fn piece(&mut self, entry: EntryMut<'_>) -> bool {
+        let value = Some(format!("{:?}", entry.value()));
+        assert_eq!(value, self.at_cut, "the snapshot has another value");
+        self.pieces_left -= 1;
+        self.pieces_left > 0
     }
 }
 
@@ -87,7 +85,7 @@ impl Sink for Watchful {
 pub(super) fn go_on(core: &mut Core, dice: &mut Random) {
     if core.shard_ref().is_walking() {
         for _ in 0..dice.below(3) {
-            core.walk_some(NOW);
+            core.shard().walk_some();
         }
     } else if dice.below(16) == 0 {
         let (shard, mut keys) = (core.shard(), Vec::new());
@@ -106,7 +104,6 @@ pub(super) fn go_on(core: &mut Core, dice: &mut Random) {
         let unsaved: BTreeMap<_, _> = keys.iter().filter_map(read).collect();
         shard.begin_snapshot(|_| {
             Box::new(Watchful {
-                open: None,
                 unsaved: unsaved.clone(),
             })
         });

@@ -657,10 +657,8 @@ fn a_slot_move_holds_the_value_of_a_module_once() {
         bytes,
         postponed: Default::default(),
         keys: 0,
-        source: Source {
-            shard: 0,
-            number: 0,
-        },
+        source: Source::default(),
+        unwritten: None,
         part,
     };
     let chunks = [

@@ -32,7 +32,6 @@ mod runs;
 mod script_times;
 mod search;
 mod served_under_locks;
-mod snapshot_reservations;
 mod tenants;
 mod tiered_pages;
 mod tiered_queues;

@@ -37,6 +37,7 @@ mod lua_library;
 mod memory;
 mod messages;
 mod migrate;
+mod moved_values;
 mod newer_differential;
 mod newer_places;
 mod order;

@@ -464,61 +464,6 @@ fn a_compressed_snapshot_becomes_a_plain_base() {
 
 #[test]
 #[ignore = "starts processes"]
-fn a_move_that_waits_for_a_snapshot_stops_no_other_client() {
-    let members = Vec::from_iter((0..10_000).map(|number| format!("m{number}"))).join(" ");
-    const RENAMING: &str = "redis.call('RENAME',KEYS[1],KEYS[2])";
-    const LIBRARY: &str = "#!lua name=moves\n\
-        redis.register_function('shift', function(keys) redis.call('move', keys[1], 3) end)";
-    let by_text = format!("EVAL {RENAMING} 2 a c");
-    let moves: [&[&str]; 9] = [
-        &[&by_text],
-        &["EVALSHA b288cc29840b5a7d9f82b89ad1fc007cb865dba6 2 a c"],
-        &["FCALL shift 1 a"],
-        &["MULTI", &by_text, "EXEC"],
-        &["RENAME a c"],
-        &["MOVE a 1"],
-        &["MULTI", "RENAME a c", "RENAME b d", "EXEC"],
-        &["SELECT 2", "MULTI", "SELECT 0", "RENAME a c", "EXEC"],
-        &["SELECT 2", "MULTI", "SWAPDB 0 2", "RENAME a c", "EXEC"],
-    ];
-    for shards in [1, 4] {
-        let server = Server::with_options(shards, &["--enable-debug-command", "yes"]);
-        let [mut mover, mut other] =
-            [(); 2].map(|()| darter_tests::real::crowd::connect(server.address()));
-        let loaded = other.queue_words(&["FUNCTION", "LOAD", LIBRARY]).flush();
-        assert_eq!(
-            loaded.expect("the server answers")[0].to_string(),
-            "\"moves\""
-        );
-        for commands in moves {
-            for key in ["a", "b"] {
-                ask(&mut other, &format!("SADD {key} {members}"));
-            }
-            // The snapshot is cut, but saves nothing.
-            assert!(ask(&mut other, "DEBUG PAUSE-CRON 1").is_ok());
-            ask(&mut other, "BGSAVE");
-            let (last, earlier) = commands.split_last().expect("there is a command");
-            for command in earlier {
-                ask(&mut mover, command);
-            }
-            mover.queue(last).send().expect("the server runs");
-            assert!(mover.is_silent_for(Duration::from_millis(50)), "{last}");
-            for command in ["DBSIZE", "SCAN 0", "SCRIPT LOAD return"] {
-                ask(&mut other, command);
-            }
-            assert_eq!(ask(&mut other, "EXISTS a"), Reply::Integer(1), "{last}");
-            assert!(ask(&mut other, "DEBUG PAUSE-CRON 0").is_ok());
-            mover.flush().expect("the command is answered");
-            assert_eq!(ask(&mut other, "EXISTS a"), Reply::Integer(0), "{last}");
-            until("the snapshot has ended", || {
-                count(&mut other, "persistence", "rdb_bgsave_in_progress") == 0
-            });
-        }
-    }
-}
-
-#[test]
-#[ignore = "starts processes"]
 fn flushed_keys_stay_away_after_a_kill() {
     const SCRIPT: &str = "EVAL redis.call('flushall');redis.call('set','new',1) 0";
     let flushes: [&[&str]; 6] = [

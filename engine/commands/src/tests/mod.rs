@@ -7,6 +7,7 @@ mod expiry;
 mod garbage;
 mod heads;
 mod memory;
+mod moved_values;
 mod own_expiries;
 mod scans;
 mod snapshot;

@@ -1,6 +1,7 @@
 //! Snapshots compared with the state at their cut, while random commands run between random slices of the walk. Some
 //! slices are parts of a collection.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -10,11 +11,12 @@ use crate::driver::{NOW, run, run_in, shard};
 use engine::command::flags::Flags;
 use engine::keyspace::entry::{Entry, EntryMut};
 use engine::keyspace::key::{HashSeed, Key};
-use engine::keyspace::walk::Sink;
+use engine::keyspace::long_entries::LongSink;
+use engine::keyspace::walk::{Head, Sink};
 use engine::limits::Limits;
 use engine::random::Random;
 use engine::shard::context::{Caller, ShardContext};
-use engine::shard::{DbIndex, Shard};
+use engine::shard::{DbIndex, Shard, WalkWatch};
 use engine::time::UnixMillis;
 use engine::value::hash::{NewExpiry, Rules};
 use engine::value::list::{List, NodeLimit, NodeRef};
@@ -27,20 +29,20 @@ use engine::value::{NewValue, Value, ValueMut, ValueRef};
 /// Keys by database and name, with value and expiry.
 pub(super) type Image = BTreeMap<(u32, Vec<u8>), (Value, Option<UnixMillis>)>;
 
+thread_local! {
+    /// Number of parts that this test's cameras have saved.
+    pub(super) static PIECES: Cell<usize> = const { Cell::new(0) };
+}
+
 #[derive(Clone, Default)]
 pub(super) struct Film(Arc<Mutex<(Image, usize)>>);
 
 impl Film {
-    pub(super) fn begin(&self, shard: &mut Shard) {
+    pub(super) fn begin(&self, shard: &mut Shard) -> WalkWatch {
         shard.begin_snapshot(|db| {
             let film = self.clone();
-            let open = None;
-            Box::new(Camera {
-                db: db.0,
-                film,
-                open,
-            })
-        });
+            Box::new(Camera { db: db.0, film })
+        })
     }
 
     /// The entries saved, and the number of databases that have ended.
@@ -49,10 +51,17 @@ impl Film {
     }
 }
 
+#[derive(Clone)]
 struct Camera {
     db: u32,
     film: Film,
-    /// The entry that is being saved in parts.
+}
+
+/// The camera for one entry that is saved in parts.
+struct LongCamera {
+    camera: Camera,
+    key: Vec<u8>,
+    expiry: Option<UnixMillis>,
     open: Option<Open>,
 }
 
@@ -164,29 +173,13 @@ impl Sink for Camera {
             && (value.elements() > SHORT || matches!(value, ValueRef::String(_)))
     }
 
-    fn piece(&mut self, mut entry: EntryMut<'_>) -> bool {
-        let open = self.open.take();
-        let mut open = open.unwrap_or_else(|| Open::of(entry.entry()));
-        assert_eq!(
-            open.key,
-            entry.key(),
-            "entries are saved one after the other"
-        );
-        assert!(
-            entry.entry().past_read_left().is_some(),
-            "the entry keeps its old elements"
-        );
-        let value = entry.reborrow().into_value_mut();
-        let has_more = copy_some(
-            value.expect("a short string is saved at once"),
-            &mut open.value,
-        );
-        if has_more {
-            self.open = Some(open);
-        } else {
-            self.take(open);
-        }
-        has_more
+    fn begin_long(&mut self, head: Head<'_>) -> Box<dyn LongSink> {
+        Box::new(LongCamera {
+            camera: self.clone(),
+            key: head.key.to_vec(),
+            expiry: head.expiry,
+            open: None,
+        })
     }
 
     fn entry(&mut self, mut entry: EntryMut<'_>) {
@@ -207,6 +200,32 @@ impl Sink for Camera {
             .lock()
             .expect("no thread panics while it holds the lock")
             .1 += 1;
+    }
+}
+
+impl LongSink for LongCamera {
+    fn piece(&mut self, mut entry: EntryMut<'_>) -> bool {
+        PIECES.set(PIECES.get() + 1);
+        let mut open = self.open.take().unwrap_or_else(|| Open {
+            key: self.key.clone(),
+            expiry: self.expiry,
+            ..Open::of(entry.entry())
+        });
+        assert!(
+            entry.entry().past_read_left().is_some(),
+            "the entry keeps its old elements"
+        );
+        let value = entry.reborrow().into_value_mut();
+        let has_more = copy_some(
+            value.expect("a short string is saved at once"),
+            &mut open.value,
+        );
+        if has_more {
+            self.open = Some(open);
+        } else {
+            self.camera.take(open);
+        }
+        has_more
     }
 }
 

@@ -367,12 +367,11 @@ impl Database {
 
     /// Removes a key and returns its contents. Invariant: its value is not cold.
     pub fn remove(&mut self, key: Key<'_>) -> Option<Detached> {
-        if self.is_kept_for_walk(key)
-            && let Some(entry) = self.get(key).filter(Entry::may_have_pieces)
-        {
-            // Saving it at once would need all pieces in memory. A copy shares them.
+        if self.is_kept_for_walk(key) {
+            // The snapshot keeps the original. A copy takes less time than saving it at once, and shares strings and cold pieces.
+            let entry = self.get(key)?;
             let copy = Detached {
-                value: entry.value().to_owned(),
+                value: entry.share_value(),
                 expiry: entry.expiry(),
                 access: entry.access(),
             };
@@ -434,7 +433,7 @@ impl Database {
     /// Sets or clears the expiry of a key. Returns true if the key exists.
     pub fn set_expiry(&mut self, key: Key<'_>, expiry: Option<UnixMillis>) -> bool {
         if self.walk.is_some() {
-            self.for_walk(key, Walk::before_expiry);
+            self.for_walk(key, Walk::pass_or_queue);
         }
         let Some(entry) = find(&mut self.chunks, key) else {
             return false;

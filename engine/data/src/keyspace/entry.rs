@@ -37,6 +37,7 @@ use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
 use crate::time::UnixMillis;
 use crate::value::Type;
+use crate::value::string::StringValue;
 use crate::value::string::long::LongString;
 use crate::value::string::shared::SharedBytes;
 use crate::value::{NewValue, Value, ValueRef};
@@ -395,6 +396,14 @@ impl<'a> Entry<'a> {
     /// Returns the value if it is a string whose bytes can be shared.
     pub fn shared_string(&self) -> Option<&'a SharedBytes> {
         self.long_string()?.shared()
+    }
+
+    /// Copies the value. The bytes of a large string are shared instead.
+    pub fn share_value(&self) -> Value {
+        match self.shared_string() {
+            Some(bytes) => Value::String(StringValue::Shared(bytes.clone())),
+            None => self.copy_value(),
+        }
     }
 
     fn long_string(&self) -> Option<&'a LongString> {

@@ -13,6 +13,7 @@ mod expiry_wheel;
 mod field_wheel;
 pub mod key;
 mod large_keys;
+pub mod long_entries;
 #[cfg(test)]
 mod model;
 pub mod protection;

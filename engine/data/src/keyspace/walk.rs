@@ -5,11 +5,9 @@
 //! epoch. The walk visits all entries in hash order. A command that is about to change or remove an entry with the old
 //! epoch first passes it to the sink. In both cases the entry then gets the new epoch.
 //!
-//! Entries that the sink considers long are passed in pieces, one entry after the other. Meanwhile commands may change
+//! Entries that the sink considers [long](super::long_entries) are passed in pieces. Meanwhile commands may change
 //! them if their value supports point-in-time reads ([`crate::value::past`]), and may delete them: a deleted entry is
-//! stored here until it has been passed. A command that needs such a value elsewhere either waits (see `Walk::prioritize`)
-//! or makes the entry be passed completely at once. A value that is only lent keeps its place in the queue, and the walk
-//! waits there for its return.
+//! stored here until it has been passed. A value that moves is passed on where it arrives, even if the walk has ended there.
 //!
 //! The walk skips cold entries. Afterwards the owner of the database reads all cold values in the order of their file, and
 //! offers each. Of a cold entry that changes before, a note stays here.
@@ -17,19 +15,17 @@
 //! Invariants:
 //! - While no walk runs, all entries of a database have its epoch, and no value has an active point-in-time read.
 //!   Therefore a cancelled walk still runs to its end, without a sink.
-//! - An entry behind the cursor has the new epoch, is cold, or is queued as a long entry. Growth does not change the
-//!   order of keys.
+//! - An entry behind the cursor has the new epoch, is cold, or has a save. Growth does not change the order of keys.
+//! - An entry with a save has the old epoch.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
 use super::cold::Extent;
 use super::entry::{Entry, EntryBox, EntryMut, PlainCopy};
-use super::slabs::Slabs;
+use super::long_entries::{Footprint, Long, LongEntries, LongSink, Place, Save};
 use crate::key::slot::Slot;
 use crate::time::UnixMillis;
-use crate::value::piece::{Piece, Wants};
 
 /// The parts of an entry that a snapshot saves besides its value.
 #[derive(Clone, Copy, Debug)]
@@ -64,16 +60,8 @@ pub trait Sink: Send {
     /// True if the entry must be passed in pieces.
     fn is_long(&self, entry: Entry<'_>) -> bool;
 
-    /// Receives the next piece of a long entry. Returns true if there are more; the next call then continues with the
-    /// same entry. If the value supports point-in-time reads, the sink reads a part of that in each call. Otherwise the
-    /// value does not change before the last piece. Only the first call shows the expiry that the entry had at the cut.
-    fn piece(&mut self, entry: EntryMut<'_>) -> bool;
-
-    /// The cold pieces of the current long entry that come next. Unless the first one is loaded, the
-    /// next call of [`Sink::piece`] waits for the disk.
-    fn upcoming(&self) -> Vec<Arc<Piece>> {
-        Vec::new()
-    }
+    /// Returns the receiver for the pieces of a long entry. That may outlast this one.
+    fn begin_long(&mut self, head: Head<'_>) -> Box<dyn LongSink>;
 
     /// Receives a cold entry with its value in the stored form. Returns false if it can't use that form.
     fn cold(&mut self, _head: Head<'_>, _stored: Cow<'_, [u8]>) -> bool {
@@ -83,43 +71,8 @@ pub trait Sink: Send {
     /// Called in place of [`Sink::end`] if a cold value is missing.
     fn fail(self: Box<Self>) {}
 
-    /// Called after the last entry. A sink that is dropped without this call was cancelled.
+    /// Called after the last entry that is not long. A sink that is dropped without this call was cancelled.
     fn end(self: Box<Self>);
-}
-
-/// Long entry that is queued for the sink.
-pub(super) enum Long {
-    /// The entry is in the database under this key, unless it was passed to the sink meanwhile.
-    There(Box<[u8]>),
-    /// The entry was removed from the database.
-    Gone(EntryBox, Footprint),
-}
-
-/// The bytes that a removed entry takes.
-#[derive(Clone, Copy)]
-pub(super) struct Footprint {
-    memory: usize,
-    /// Its pieces on the disk.
-    pieces: usize,
-}
-
-impl Footprint {
-    fn of(entry: Entry<'_>) -> Footprint {
-        let mut wants = Wants::default();
-        if entry.may_have_pieces() {
-            entry.value().want_all_pieces(&mut wants);
-        }
-        Footprint {
-            memory: entry.allocated() + entry.past_bytes(),
-            pieces: wants.touched_bytes(),
-        }
-    }
-}
-
-impl Long {
-    fn is_there_as(&self, wanted: &[u8]) -> bool {
-        matches!(self, Long::There(key) if **key == *wanted)
-    }
 }
 
 /// The memory of the point-in-time reads of values that are in the database. The end of a change is not reported, so the
@@ -156,21 +109,25 @@ impl Pasts {
     }
 }
 
+/// The cursor after the last entry.
+const END: u64 = (Slot::COUNT as u64) << 48;
+
+/// What a walk has to save.
+enum Duty {
+    /// The entries that its database had at the cut, and long values that arrive.
+    Entries(Box<dyn Sink>),
+    /// Only long values that arrive. The database was empty at the cut, or its entries are saved.
+    Arrivals,
+    /// Nothing, as the snapshot was cancelled.
+    Cancelled,
+}
+
 /// Running snapshot of a database.
 pub(super) struct Walk {
     /// Position where the walk continues, as a SCAN cursor.
     pub cursor: u64,
-    /// Queue of the long entries.
-    long: VecDeque<Long>,
-    /// True if a part of the first queued entry has been passed to the sink.
-    has_begun: bool,
-    /// Keys of the queued entries whose values are lent.
-    lent: BTreeSet<Box<[u8]>>,
-    /// True if the last step did nothing, as the value of the first queued entry was lent.
-    pub has_missed_step: bool,
-    /// Expiry at the cut of queued entries whose expiry has changed since. Entries that have begun are not recorded.
-    expiries: BTreeMap<Box<[u8]>, Option<UnixMillis>>,
-    sink: Option<Box<dyn Sink>>,
+    pub long: LongEntries,
+    duty: Duty,
     /// Memory in bytes of the entries that were removed from the database and are still to be passed.
     gone_bytes: usize,
     /// Bytes of their pieces on the disk.
@@ -182,44 +139,33 @@ pub(super) struct Walk {
     notes: BTreeMap<Extent, (Option<UnixMillis>, u32)>,
 }
 
-/// Calls `show` with an entry that temporarily has its expiry of the cut.
-fn with_former_expiry<R>(
-    expiries: &mut BTreeMap<Box<[u8]>, Option<UnixMillis>>,
-    entry: &mut EntryMut<'_>,
-    show: impl FnOnce(EntryMut<'_>) -> R,
-) -> R {
-    let Some(former) = expiries.remove(entry.key()) else {
-        return show(entry.reborrow());
-    };
-    let (now, mark, no_slabs) = (entry.expiry(), entry.mark(), Slabs::default());
-    entry.set_expiry(former, mark, &no_slabs);
-    let result = show(entry.reborrow());
-    entry.set_expiry(now, mark, &no_slabs);
-    result
-}
-
 impl Walk {
     pub(super) fn new(sink: Box<dyn Sink>, cold_left: usize) -> Walk {
         Walk {
-            cold_left,
-            notes: BTreeMap::new(),
             cursor: 0,
-            long: VecDeque::new(),
-            has_begun: false,
-            lent: BTreeSet::new(),
-            has_missed_step: false,
-            expiries: BTreeMap::new(),
-            sink: Some(sink),
-            gone_bytes: 0,
-            gone_piece_bytes: 0,
-            pasts: Pasts::default(),
+            duty: Duty::Entries(sink),
+            cold_left,
+            ..Walk::for_arrivals()
         }
     }
 
-    /// Cancels the snapshot: the sink receives no more entries.
+    /// A walk for a database that has nothing of its own to save.
+    pub(super) fn for_arrivals() -> Walk {
+        Walk {
+            cursor: END,
+            long: LongEntries::default(),
+            duty: Duty::Arrivals,
+            gone_bytes: 0,
+            gone_piece_bytes: 0,
+            pasts: Pasts::default(),
+            cold_left: 0,
+            notes: BTreeMap::new(),
+        }
+    }
+
+    /// Cancels the snapshot: the sinks receive no more entries or pieces.
     pub(super) fn give_up(&mut self) {
-        self.sink = None;
-        self.has_begun = false;
+        self.duty = Duty::Cancelled;
         self.notes.clear();
         if std::mem::take(&mut self.cold_left) > 0 {
             // The entries that were skipped need the new epoch, too.
@@ -229,25 +175,23 @@ impl Walk {
 
     /// Cancels the snapshot, and reports a failure to the sink.
     pub(super) fn fail(&mut self) {
-        if let Some(sink) = self.sink.take() {
+        if let Duty::Entries(sink) = std::mem::replace(&mut self.duty, Duty::Cancelled) {
             sink.fail();
         }
         self.give_up();
     }
 
-    pub(super) fn upcoming(&self) -> Vec<Arc<Piece>> {
-        self.sink
-            .as_ref()
-            .map_or_else(Vec::new, |sink| sink.upcoming())
+    pub(super) fn has_sink(&self) -> bool {
+        matches!(self.duty, Duty::Entries(_))
     }
 
-    pub(super) fn has_sink(&self) -> bool {
-        self.sink.is_some()
+    pub(super) fn is_cancelled(&self) -> bool {
+        matches!(self.duty, Duty::Cancelled)
     }
 
     /// True if all entries in memory have been passed.
     pub(super) fn has_passed_table(&self) -> bool {
-        self.long.is_empty() && self.cursor >> 48 == u64::from(Slot::COUNT)
+        self.long.is_empty() && self.cursor >> 48 == END >> 48
     }
 
     pub(super) fn lacks_cold(&self) -> bool {
@@ -256,15 +200,16 @@ impl Walk {
 
     /// Prepares an entry for becoming cold. It keeps its epoch, so offloading adds nothing to the memory of a slow sink.
     pub(super) fn before_offload(&mut self, entry: &mut EntryMut<'_>, epoch: bool) {
-        match self.sink {
-            Some(_) => self.cold_left += usize::from(entry.epoch() != epoch),
-            None => self.hand_over(entry, epoch),
+        match self.has_sink() {
+            true => self.cold_left += usize::from(entry.epoch() != epoch),
+            false => self.hand_over(entry, epoch),
         }
     }
 
     /// Passes a cold value to the sink if there is a note for it.
     pub(super) fn save_cold(&mut self, key: &[u8], extent: Extent, stored: Cow<'_, [u8]>) {
-        if let (Some((expiry, access)), Some(sink)) = (self.notes.remove(&extent), &mut self.sink)
+        if let Some((expiry, access)) = self.notes.remove(&extent)
+            && let Duty::Entries(sink) = &mut self.duty
             && sink.cold(
                 Head {
                     key,
@@ -283,8 +228,7 @@ impl Walk {
             self.long.is_empty(),
             "long entries are handed over to their end"
         );
-        debug_assert!(!self.has_begun);
-        if let Some(sink) = self.sink {
+        if let Duty::Entries(sink) = self.duty {
             sink.end();
         }
     }
@@ -302,23 +246,16 @@ impl Walk {
             return;
         }
         self.pasts.forget(entry.key());
-        let has_begun = self.has_begun(entry.key());
-        match &mut self.sink {
-            None => entry.end_past_read(),
-            Some(sink) if entry.entry().is_compressed() => {
+        match (&mut self.duty, self.long.take(entry.key())) {
+            (Duty::Cancelled, _) => entry.end_past_read(),
+            (_, Some(mut save)) => while save.piece(entry.reborrow()) {},
+            (Duty::Entries(sink), None) if entry.entry().is_compressed() => {
                 let PlainCopy(mut copy) = entry.entry().plain_copy();
                 copy.edit(|copy| sink.entry(copy));
             }
-            Some(sink) if has_begun => while sink.piece(entry.reborrow()) {},
-            Some(sink) => with_former_expiry(&mut self.expiries, entry, |entry| sink.entry(entry)),
+            (Duty::Entries(sink), None) => sink.entry(entry.reborrow()),
+            (Duty::Arrivals, None) => unreachable!("a value arrives with its save"),
         }
-        self.has_begun &= !has_begun;
-    }
-
-    /// True if a part of this entry has been passed to the sink.
-    fn has_begun(&self, key: &[u8]) -> bool {
-        let first = self.long.front();
-        self.has_begun && first.is_some_and(|long| long.is_there_as(key))
     }
 
     /// Passes an entry to the sink that stays in the database, unless it has been passed already. Marks it as passed.
@@ -339,14 +276,31 @@ impl Walk {
         }
     }
 
-    /// Prepares an entry for a change of its expiry.
-    pub(super) fn before_expiry(&mut self, entry: &mut EntryMut<'_>, epoch: bool) {
+    /// Passes a short entry to the sink, and gives a long one its save. Its expiry may change afterwards.
+    pub(super) fn pass_or_queue(&mut self, entry: &mut EntryMut<'_>, epoch: bool) {
         if !self.is_kept(entry.entry(), epoch) {
             self.hand_over(entry, epoch);
-        } else if !self.has_begun(entry.key()) {
-            let former = self.expiries.entry(entry.key().into());
-            former.or_insert(entry.expiry());
+        } else if !self.long.has(entry.key()) {
+            let save = self.new_save(entry);
+            let place = Place::There(entry.key().into());
+            self.long.add(Long { place, save });
         }
+    }
+
+    /// Invariant: the entry [is kept](Walk::is_kept), and has no save.
+    fn new_save(&mut self, entry: &mut EntryMut<'_>) -> Save {
+        let Duty::Entries(sink) = &mut self.duty else {
+            unreachable!("a value arrives with its save")
+        };
+        entry.begin_past_read();
+        Save::new(sink.begin_long(entry.entry().into()))
+    }
+
+    /// Returns the save of an entry that leaves the table. Invariant: the entry [is kept](Walk::is_kept).
+    pub(super) fn take_save(&mut self, entry: &mut EntryMut<'_>) -> Save {
+        self.pasts.forget(entry.key());
+        let save = self.long.take(entry.key());
+        save.unwrap_or_else(|| self.new_save(entry))
     }
 
     /// Takes an entry that was deleted from the database. Returns it if the snapshot does not need it any longer.
@@ -355,15 +309,12 @@ impl Walk {
             entry.edit(|mut entry| self.last_look(&mut entry, epoch));
             return Some(entry);
         }
-        self.pasts.forget(entry.entry().key());
+        let save = entry.edit(|mut entry| self.take_save(&mut entry));
         let bytes = Footprint::of(entry.entry());
         self.gone_bytes += bytes.memory;
         self.gone_piece_bytes += bytes.pieces;
-        if self.has_begun(entry.entry().key()) {
-            self.long[0] = Long::Gone(entry, bytes);
-        } else {
-            self.long.push_back(Long::Gone(entry, bytes));
-        }
+        let place = Place::Gone(entry, bytes);
+        self.long.add(Long { place, save });
         None
     }
 
@@ -384,92 +335,43 @@ impl Walk {
         self.gone_piece_bytes -= bytes.pieces;
     }
 
-    /// Handles an entry that the walk visits: passes a short one to the sink and queues a long one.
+    /// Handles an entry that the walk visits.
     pub(super) fn pass(&mut self, entry: &mut EntryMut<'_>, epoch: bool) {
-        if self.is_kept(entry.entry(), epoch) {
-            self.long.push_back(Long::There(entry.key().into()));
-        } else if !(entry.entry().is_cold() && self.has_sink()) {
-            self.hand_over(entry, epoch);
+        if !(entry.entry().is_cold() && self.has_sink()) {
+            self.pass_or_queue(entry, epoch);
         }
     }
 
     /// True if the entry must be passed in pieces and is not complete yet.
     pub(super) fn is_kept(&self, entry: Entry<'_>, epoch: bool) -> bool {
-        let sink = self
-            .sink
-            .as_ref()
-            .filter(|_| entry.epoch() != epoch && entry.is_hot());
-        sink.is_some_and(|sink| entry.past_read_left().is_some() || sink.is_long(entry))
-    }
-
-    /// Moves a long entry to the front of the queue because a command waits for it. An entry that has begun is
-    /// completed first.
-    pub(super) fn prioritize(&mut self, key: &[u8]) {
-        let at = usize::from(self.has_begun).min(self.long.len());
-        let is_next = |next: &Long| next.is_there_as(key);
-        if !self.long.iter().take(at + 1).any(is_next) {
-            self.long.insert(at, Long::There(key.into()));
+        if entry.epoch() == epoch || !entry.is_hot() {
+            return false;
         }
-    }
-
-    /// True if a part of an entry has been passed to the sink and other parts are missing.
-    pub(super) fn is_within_entry(&self) -> bool {
-        self.has_begun
-    }
-
-    /// Queues a long entry that leaves the table for a while, as the cursor may pass its place meanwhile.
-    pub(super) fn begin_loan(&mut self, key: &[u8]) {
-        if !self.long.iter().any(|long| long.is_there_as(key)) {
-            self.long.push_back(Long::There(key.into()));
-        }
-        self.lent.insert(key.into());
-    }
-
-    /// Marks an entry that has returned as still to be passed, if it was so before its loan.
-    pub(super) fn end_loan(&mut self, entry: &mut EntryMut<'_>, epoch: bool) {
-        if self.lent.remove(entry.key()) {
-            entry.set_epoch(!epoch);
-        }
-    }
-
-    pub(super) fn is_lent(&self, key: &[u8]) -> bool {
-        self.lent.contains(key)
-    }
-
-    /// The key of the first queued entry, if its value is lent.
-    pub(super) fn awaited_loan(&self) -> Option<&[u8]> {
-        match self.long.front()? {
-            Long::There(key) if self.lent.contains(key) => Some(&key[..]),
-            Long::There(_) | Long::Gone(..) => None,
-        }
-    }
-
-    /// Removes the first long entry from the queue. The caller passes it to [`Walk::hand_piece_over`].
-    pub(super) fn take_long(&mut self) -> Option<Long> {
-        self.long.pop_front()
-    }
-
-    /// Puts an entry that is not complete yet back to the front of the queue.
-    pub(super) fn put_back(&mut self, long: Long) {
-        self.long.push_front(long);
-    }
-
-    /// Passes the next piece of a long entry to the sink. Returns true if there are more.
-    pub(super) fn hand_piece_over(&mut self, mut entry: EntryMut<'_>, epoch: bool) -> bool {
-        self.has_begun = match &mut self.sink {
-            _ if entry.epoch() == epoch => false,
-            Some(sink) => {
-                entry.begin_past_read();
-                with_former_expiry(&mut self.expiries, &mut entry, |entry| sink.piece(entry))
+        match &self.duty {
+            Duty::Entries(sink) => {
+                entry.past_read_left().is_some()
+                    || sink.is_long(entry)
+                    || self.long.has(entry.key())
             }
-            None => {
-                entry.end_past_read();
-                false
-            }
-        };
-        if !self.has_begun {
-            entry.set_epoch(epoch);
+            Duty::Arrivals => true,
+            Duty::Cancelled => false,
         }
-        self.has_begun
+    }
+
+    /// Passes the next piece of a long entry to its sink. Returns true if there are more.
+    pub(super) fn hand_piece_over(
+        &self,
+        save: &mut Save,
+        mut entry: EntryMut<'_>,
+        epoch: bool,
+    ) -> bool {
+        assert!(entry.epoch() != epoch, "an entry with a save is unsaved");
+        if self.is_cancelled() {
+            entry.end_past_read();
+        } else if save.piece(entry.reborrow()) {
+            return true;
+        }
+        entry.set_epoch(epoch);
+        false
     }
 }

@@ -3,9 +3,6 @@
 use super::{ShardContext, Ttl};
 use crate::command::error::CommandError;
 use crate::effect::event::{Event, EventClass};
-use crate::keyspace::database::Database;
-use crate::keyspace::entry::Detached;
-use crate::keyspace::key::Key;
 use crate::shard::notices::MoveEnd;
 use crate::shard::parcel::{Loan, Parcel};
 use crate::shard::{access, indexes, series};
@@ -15,25 +12,17 @@ impl ShardContext<'_> {
     /// Moves a value out of its key without recording a change; see [`crate::command::spec::Steps::gather`]. One of
     /// [`ShardContext::install`], [`ShardContext::moved_away`] and [`ShardContext::give_back`] has to follow.
     pub fn detach(&mut self, key: &[u8]) -> Option<Parcel> {
-        self.detach_by(key, Database::remove)
-    }
-
-    fn detach_by(
-        &mut self,
-        key: &[u8],
-        remove: impl FnOnce(&mut Database, Key<'_>) -> Option<Detached>,
-    ) -> Option<Parcel> {
         let key = self.key(key);
         if !self.alive(key) {
             return None;
         }
         self.shard.keep_for_queries(self.db, key);
-        let detached = remove(self.shard.database_mut(self.db), key)?;
-        Some(Parcel {
-            value: detached.value,
-            expiry: detached.expiry,
-            access: Some(detached.access),
-        })
+        // A script that is undone restores its copy and drops the parcel, so no snapshot may depend on that.
+        if self.shard.is_recording() && self.shard.record_for(self.db, key).is_none() {
+            let detached = self.shard.database_mut(self.db).remove(key)?;
+            return Some(detached.into());
+        }
+        self.shard.remove_with_save(self.db, key)
     }
 
     /// Puts back the value that [`ShardContext::detach`] has moved out. The key counts as unchanged.
@@ -52,7 +41,9 @@ impl ShardContext<'_> {
             parcel.expiry,
             access,
         );
-        self.shard.database_mut(self.db).end_loan(key);
+        if let Some(unsaved) = parcel.unsaved {
+            self.shard.resume_save(self.db, key, *unsaved);
+        }
         // The scan of a new index may have missed it.
         self.shard.index_key(self.db, key, indexes::Cause::Undo);
     }
@@ -73,19 +64,10 @@ impl ShardContext<'_> {
             return Err(CommandError::WRONG_TYPE);
         }
         if value.is_large() && !shares_with_copies(value) {
-            Ok(self.detach_for_loan(key).map(Loan::Taken))
+            Ok(self.detach(key).map(Loan::Taken))
         } else {
             Ok(Some(Loan::Copy(Parcel::copy(entry))))
         }
-    }
-
-    fn detach_for_loan(&mut self, key: &[u8]) -> Option<Parcel> {
-        let hashed = self.key(key);
-        // A script that is undone restores its copy and drops the loan, so no snapshot may wait for that.
-        if self.shard.is_recording() && self.shard.record_for(self.db, hashed).is_none() {
-            return self.detach(key);
-        }
-        self.detach_by(key, Database::begin_loan)
     }
 
     /// Returns a value that [`ShardContext::lend`] has moved out.
@@ -115,6 +97,10 @@ impl ShardContext<'_> {
             self.also(key, Event::NEW);
         }
         self.put_with_access(key, value, ttl, parcel.access, event);
+        if let Some(unsaved) = parcel.unsaved {
+            let key = self.key(key);
+            self.shard.resume_save(self.db, key, *unsaved);
+        }
         if is_series {
             self.shard.index_series(self.db, key);
         }

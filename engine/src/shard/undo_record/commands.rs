@@ -125,7 +125,7 @@ impl Shard {
     /// Copies the entry of a key. Returns false if its value is too large.
     fn keep_key(&mut self, undo: Undo, db: DbIndex, key: &[u8]) -> bool {
         let key = Key::new(key, self.seed);
-        // Moving a value away from a snapshot that saves it in pieces would make it save all of them at once.
+        // A snapshot that saves the value in pieces keeps the original.
         let is_moved = undo == Undo::Deletion && !self.is_kept_for_walk(db, key);
         if is_moved || self.record_for(db, key).is_none() {
             return true;

@@ -24,6 +24,10 @@ use std::sync::{Arc, Mutex};
 struct Chunks(Arc<Mutex<Vec<Chunk>>>);
 
 impl Outlet for Chunks {
+    fn for_long_entry(&self) -> Self {
+        self.clone()
+    }
+
     fn take(&mut self, chunk: Chunk) {
         self.0.lock().expect("the lock is not poisoned").push(chunk);
     }
@@ -76,8 +80,8 @@ fn begin_snapshot(shard: &mut Shard, compresses: bool) -> Chunks {
     };
     shard.begin_snapshot(|db| {
         let source = Source {
-            shard: 0,
             number: db.0,
+            ..Source::default()
         };
         Box::new(ChunkMaker::new(db.0, source, encoding, chunks.clone()))
     });

@@ -45,7 +45,6 @@ use crate::replication::restart::gates::RESTARTED_PRIMARY;
 use crate::scripting::gates as scripts;
 use crate::scripting::gates::{SLOW_SCRIPT, ScriptCall};
 use crate::snapshot::gates::{LOADING, SNAPSHOT_FAILED};
-use crate::snapshot::moves;
 use crate::tier::gates::ROOM_IN_MEMORY;
 use acl::check::Refusal;
 pub(crate) use candidate::Candidate;
@@ -203,10 +202,7 @@ impl ServerCore {
         args: &Args<'_>,
     ) -> Result<(), Stop> {
         let active = self.active_gates(connection);
-        if !self.monitoring.audits
-            && !moves::needs_check(&self.context, connection, prepared.command.row)
-            && self.passes_plainly(active, connection, prepared, args)
-        {
+        if !self.monitoring.audits && self.passes_plainly(active, connection, prepared, args) {
             return Ok(());
         }
         self.check_gates(connection, prepared.command.id, args)
@@ -308,9 +304,7 @@ impl ServerCore {
             args,
         };
         let mut gates = active.into_iter();
-        let mut decision = gates
-            .try_for_each(|gate| (gate.check)(&mut candidate))
-            .and_then(|()| moves::check(&mut candidate));
+        let mut decision = gates.try_for_each(|gate| (gate.check)(&mut candidate));
         if candidate.connection.forwarding.takes_part() {
             decision = revise(&mut candidate, decision);
         }

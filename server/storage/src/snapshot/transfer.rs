@@ -1,16 +1,16 @@
 //! Shared state of a running snapshot, used by the cores that walk their shards and by the writer thread.
 //!
-//! Invariant: `walkers` counts each shard from its cut to the end of its walk, even if the snapshot is cancelled.
+//! Invariant: a snapshot has no outcome while any shard still walks for it, even if it is cancelled.
 
 use crate::snapshot::job::Outcome;
 use crate::snapshot::snapshot_memory::SnapshotMemory;
 use cluster::slots::{Slot, SlotSet};
 use engine::order::ShardId;
 use engine::ordered::OrderedMap;
-use engine::shard::Shard;
+use engine::shard::{Shard, WalkWatch};
 use parking_lot::Mutex;
 use persistence::rdb::format::Version;
-use persistence::snapshot::chunk::{Chunk, ChunkMaker, Encoding, Outlet, Part, ROOM, Source};
+use persistence::snapshot::chunk::{Chunk, ChunkMaker, Encoding, Outlet, ROOM, Source};
 use persistence::snapshot::header::DatabaseSize;
 use runtime::allocations;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
@@ -21,9 +21,6 @@ use std::sync::{Arc, OnceLock};
 /// to change are sent regardless. Deliberately low: the writer only gets processor time that clients leave, and this holds the
 /// walks to its pace.
 const MOST_IN_FLIGHT: usize = 2 << 20;
-/// The same limit for the long entry that a core is sending in parts, counted by core. Other chunks in flight don't stop these
-/// parts: the writer may hold those chunks back until the long entry is complete.
-const MOST_OF_ENTRY: usize = 1 << 20;
 /// Bytes of unfinished chunks that the databases of a core share. With a tier, all of them stay open until its file was read.
 const MAX_UNSENT: usize = 1 << 20;
 /// Maximum number of written buffers that are kept for reuse, by core. Deliberately not freed: the writer would need a lock of
@@ -98,6 +95,11 @@ impl Count {
         let count = self.0.load(Ordering::Relaxed);
         self.0.store(count + 1, Ordering::Relaxed);
     }
+
+    /// Adds one to a counter that several threads write.
+    fn add_one_shared(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
 }
 
 /// The first of two events that exclude each other.
@@ -118,8 +120,6 @@ pub struct Transfer {
     buffers: AtomicI64,
     is_too_large: AtomicBool,
     in_flight: AtomicUsize,
-    /// Bytes in flight that belong to long entries, by core.
-    of_entries: Box<[Count]>,
     /// Capacity of the largest chunk above [`LARGEST_SPARE`], by core.
     largest: Box<[Count]>,
     /// Number of databases that each core has yet to finish.
@@ -131,10 +131,12 @@ pub struct Transfer {
     decision: OnceLock<Decision>,
     /// True if the snapshot was cancelled as if the disk had failed.
     is_failed: AtomicBool,
-    walkers: AtomicUsize,
-    /// Number of keys that each core has sent to the writer thread.
+    walks: Mutex<Vec<WalkWatch>>,
+    /// Number of each shard's keys that were sent to the writer thread, without the long ones.
     keys: Box<[Count]>,
-    /// Number of chunks that each core has sent to the writer thread.
+    /// The same for the long ones, which any core may finish.
+    long_keys: Box<[Count]>,
+    /// The same for chunks.
     chunks: Box<[Count]>,
     /// The only slots to save, if it is set.
     pub slots: OnceLock<SlotSet>,
@@ -152,14 +154,14 @@ impl Transfer {
             buffers: AtomicI64::new(0),
             is_too_large: AtomicBool::new(false),
             in_flight: AtomicUsize::new(0),
-            of_entries: (0..cores).map(|_| Count::default()).collect(),
             largest: (0..cores).map(|_| Count::default()).collect(),
             open_pipes: (0..cores).map(|_| Count::default()).collect(),
             spare: (0..cores).map(|_| Mutex::default()).collect(),
             makers: AtomicU32::new(0),
             decision: OnceLock::new(),
             is_failed: AtomicBool::new(false),
-            walkers: AtomicUsize::new(0),
+            walks: Mutex::default(),
+            long_keys: (0..cores).map(|_| Count::default()).collect(),
             keys: (0..cores).map(|_| Count::default()).collect(),
             chunks: (0..cores).map(|_| Count::default()).collect(),
             slots: OnceLock::new(),
@@ -183,11 +185,12 @@ impl Transfer {
         if shard.first_partition().is_some() {
             self.flushes[me.index()].get_or_init(|| shard.flushes);
         }
-        shard.begin_snapshot(|db| {
+        let walk = shard.begin_snapshot(|db| {
             let pipe = Pipe {
                 transfer: self.clone(),
                 core: me.index(),
                 chunks: chunks.clone(),
+                is_for_long_entry: false,
                 has_ended: false,
                 own_buffer: 0,
             };
@@ -195,12 +198,11 @@ impl Transfer {
             let source = Source {
                 shard: me.0,
                 number: self.makers.fetch_add(1, Ordering::Relaxed),
+                long_entry: 0,
             };
             Box::new(ChunkMaker::new(db.0, source, encoding, pipe))
         });
-        if shard.is_walking() {
-            self.walkers.fetch_add(1, Ordering::Relaxed);
-        }
+        self.walks.lock().push(walk);
     }
 
     /// True if `shard` was cut before its FLUSHALL with this number.
@@ -215,13 +217,9 @@ impl Transfer {
         self.cut.lock().clone()
     }
 
-    /// True if the core may continue its walk. `is_within_entry` selects the limit for parts of a long entry.
+    /// True if cores may begin further entries. A long entry that has begun has a limit of its own.
     #[inline]
-    pub fn has_room(&self, core: ShardId, is_within_entry: bool) -> bool {
-        if is_within_entry {
-            let bytes = self.of_entries[core.index()].0.load(Ordering::Relaxed);
-            return bytes < MOST_OF_ENTRY as u64;
-        }
+    pub fn has_room(&self) -> bool {
         self.in_flight.load(Ordering::Relaxed) < MOST_IN_FLIGHT
     }
 
@@ -269,18 +267,12 @@ impl Transfer {
         self.add_buffers(chunk.bytes.capacity() as i64 - ROOM as i64);
         self.check_memory();
         self.in_flight.fetch_add(bytes, Ordering::Relaxed);
-        if let Some(of_entry) = self.of_entry(chunk) {
-            of_entry.fetch_add(bytes as u64, Ordering::Relaxed);
-        }
     }
 
     /// Releases a chunk that was written or discarded, and keeps its buffer for reuse.
     pub(super) fn written(&self, chunk: Chunk) {
         let bytes = chunk.bytes.len();
         self.in_flight.fetch_sub(bytes, Ordering::Relaxed);
-        if let Some(of_entry) = self.of_entry(&chunk) {
-            of_entry.fetch_sub(bytes as u64, Ordering::Relaxed);
-        }
         let capacity = chunk.bytes.capacity();
         let mut spare = self.spare[usize::from(chunk.source.shard)].lock();
         // More would count against `snapshot-memory-limit`.
@@ -302,12 +294,6 @@ impl Transfer {
         bytes.clear();
         self.add_buffers(-(bytes.capacity() as i64));
         Some(bytes)
-    }
-
-    /// Returns the counter of the long entry to which the chunk belongs. Returns `None` for chunks of complete entries.
-    fn of_entry(&self, chunk: &Chunk) -> Option<&AtomicU64> {
-        let core = usize::from(chunk.source.shard);
-        (chunk.part != Part::Whole).then(|| &self.of_entries[core].0)
     }
 
     /// Cancels the snapshot, unless it is committed.
@@ -342,25 +328,25 @@ impl Transfer {
         self.decision.get() == Some(&Decision::Cancelled)
     }
 
-    /// Records that a shard has finished its walk.
-    pub fn walker_ended(&self) {
-        self.walkers.fetch_sub(1, Ordering::Relaxed);
-    }
-
     /// Number of keys that all cores have sent to the writer thread so far.
     pub fn keys(&self) -> u64 {
         self.keys
             .iter()
+            .chain(&self.long_keys)
             .map(|count| count.0.load(Ordering::Relaxed))
             .sum()
     }
 
-    /// Number of keys that `core` has sent to the writer thread so far.
+    /// Number of keys of `core` that were sent to the writer thread so far.
     pub fn keys_of(&self, core: ShardId) -> u64 {
-        self.keys[core.index()].0.load(Ordering::Relaxed)
+        let counts = [&self.keys, &self.long_keys];
+        counts
+            .map(|counts| counts[core.index()].0.load(Ordering::Relaxed))
+            .iter()
+            .sum()
     }
 
-    /// Number of chunks that `core` has sent to the writer thread so far.
+    /// Number of chunks with keys of `core` that were sent to the writer thread so far.
     #[inline]
     pub fn chunks_of(&self, core: ShardId) -> u64 {
         self.chunks[core.index()].0.load(Ordering::Relaxed)
@@ -373,7 +359,7 @@ impl Transfer {
     /// Returns the outcome, or `None` until the writer thread and all walks have ended.
     pub fn outcome(&self) -> Option<Outcome> {
         let outcome = *self.outcome.lock();
-        outcome.filter(|_| self.walkers.load(Ordering::Relaxed) == 0)
+        outcome.filter(|_| self.walks.lock().iter().all(WalkWatch::is_over))
     }
 }
 
@@ -383,11 +369,12 @@ impl Drop for Transfer {
     }
 }
 
-/// Sends the chunks of one database of a shard to the writer thread.
+/// Sends the chunks of one database of a shard, or of one of its long entries, to the writer thread.
 struct Pipe {
     transfer: Arc<Transfer>,
     core: usize,
     chunks: Sender<Chunk>,
+    is_for_long_entry: bool,
     has_ended: bool,
     /// See [`Outlet::note_own_buffer`].
     own_buffer: usize,
@@ -400,6 +387,17 @@ impl Pipe {
 }
 
 impl Outlet for Pipe {
+    fn for_long_entry(&self) -> Pipe {
+        Pipe {
+            transfer: self.transfer.clone(),
+            core: self.core,
+            chunks: self.chunks.clone(),
+            is_for_long_entry: true,
+            has_ended: false,
+            own_buffer: 0,
+        }
+    }
+
     #[inline]
     fn wants(&self, key: &[u8]) -> bool {
         self.transfer
@@ -437,7 +435,7 @@ impl Outlet for Pipe {
             largest.fetch_max(chunk.bytes.capacity() as u64, Ordering::Relaxed);
         }
         self.transfer.sent(&chunk);
-        self.transfer.chunks[self.core].add_one();
+        self.transfer.chunks[self.core].add_one_shared();
         if self.chunks.send(chunk).is_err() {
             self.transfer.give_up();
         }
@@ -445,7 +443,10 @@ impl Outlet for Pipe {
 
     #[inline]
     fn note_key(&mut self) {
-        self.transfer.keys[self.core].add_one();
+        match self.is_for_long_entry {
+            true => self.transfer.long_keys[self.core].add_one_shared(),
+            false => self.transfer.keys[self.core].add_one(),
+        }
     }
 
     fn end(&mut self) {
@@ -459,7 +460,9 @@ impl Outlet for Pipe {
 
 impl Drop for Pipe {
     fn drop(&mut self) {
-        self.open_pipes().fetch_sub(1, Ordering::Relaxed);
+        if !self.is_for_long_entry {
+            self.open_pipes().fetch_sub(1, Ordering::Relaxed);
+        }
         if !self.has_ended {
             self.transfer.give_up();
         }

@@ -6,16 +6,28 @@ use std::sync::Arc;
 use super::Database;
 use crate::key::slot::Slot;
 use crate::keyspace::cold::Extent;
-use crate::keyspace::entry::{Detached, EntryBox, EntryMut};
+use crate::keyspace::entry::{Detached, Entry, EntryMut};
 use crate::keyspace::field_wheel::FieldWheel;
 use crate::keyspace::key::Key;
-use crate::keyspace::walk::{Long, Sink, Walk};
+use crate::keyspace::long_entries::{Long, Place, Progress, Save};
+use crate::keyspace::walk::{Sink, Walk};
 use crate::memory::Allocated;
 use crate::time::UnixMillis;
+use crate::value::ValueRef;
 use crate::value::piece::Piece;
+use crate::value::string::shared::SHARED_FROM;
 
 /// Memory of saved entries, in bytes, at which a step ends within its bucket.
 const STEP_BYTES: usize = 32 << 10;
+
+/// True if a long value can take its save to another key. The reads of cold pieces belong to the shard, and a short string may move
+/// into its new entry, where it has no point-in-time read.
+fn can_take_save_along(entry: Entry<'_>) -> bool {
+    match entry.value() {
+        ValueRef::String(string) => string.len() >= SHARED_FROM || !entry.can_keep_past(),
+        _ => !entry.may_have_pieces(),
+    }
+}
 
 impl Database {
     /// Starts a snapshot: the current entries are passed to `sink` step by step. Invariant: no other snapshot is
@@ -49,15 +61,13 @@ impl Database {
         }
     }
 
-    /// True if a part of a long entry has been saved and other parts are missing.
-    pub fn is_within_entry(&self) -> bool {
-        self.walk
-            .as_ref()
-            .is_some_and(|walk| walk.is_within_entry())
+    /// What the running snapshot is doing here.
+    pub fn walk_progress(&self) -> Progress {
+        let walk = self.walk.as_ref();
+        walk.map_or(Progress::BetweenEntries, |walk| walk.long.progress())
     }
 
-    /// True if the running snapshot saves this entry in pieces and is not done with it. A change that needs the
-    /// complete value would now save all missing pieces at once.
+    /// True if the running snapshot saves this entry in pieces and is not done with it.
     pub fn is_kept_for_walk(&self, key: Key<'_>) -> bool {
         let walk = self.walk.as_ref();
         walk.is_some_and(|walk| {
@@ -66,49 +76,47 @@ impl Database {
         })
     }
 
-    /// True if [`Database::remove`] would have to save a long value at once, now or when it is back from its loan.
-    pub fn owes_to_walk(&self, key: Key<'_>) -> bool {
-        self.walk.as_ref().is_some_and(|walk| match self.get(key) {
-            // A value with pieces leaves a copy behind instead.
-            Some(entry) => walk.is_kept(entry, self.epoch) && !entry.may_have_pieces(),
-            None => walk.is_lent(key.bytes()),
-        })
-    }
-
-    /// Moves an entry to the front of the snapshot's queue because a command waits for it.
+    /// Lets the snapshot save an entry before it visits further ones.
     pub fn prioritize_in_walk(&mut self, key: Key<'_>) {
-        if let Some(walk) = &mut self.walk {
-            walk.prioritize(key.bytes());
-        }
+        self.for_walk(key, Walk::pass_or_queue);
     }
 
-    /// As [`Database::remove`], but a snapshot saves a long value after its return. The caller must put it back unchanged, and
-    /// then call [`Database::end_loan`].
-    pub fn begin_loan(&mut self, key: Key<'_>) -> Option<Detached> {
-        if !self.is_kept_for_walk(key) || self.get(key)?.may_have_pieces() {
-            return self.remove(key);
+    /// As [`Database::remove`], but a long value that the snapshot has yet to save is not copied. Its save comes with it. The caller
+    /// must put the value into a database, and then call [`Database::resume_save`] there.
+    pub fn remove_with_save(&mut self, key: Key<'_>) -> Option<(Detached, Option<Save>)> {
+        if !self.is_kept_for_walk(key) || !can_take_save_along(self.get(key)?) {
+            return Some((self.remove(key)?, None));
         }
-        self.for_walk(key, |walk, entry, _| walk.begin_loan(entry.key()));
-        self.take(key).map(EntryBox::detach)
+        let mut entry = self.take(key)?;
+        let walk = self.walk.as_mut().expect("a walk keeps the entry");
+        let save = entry.edit(|mut entry| {
+            let mut save = walk.take_save(&mut entry);
+            save.leave(entry);
+            save
+        });
+        Some((entry.detach(), Some(save)))
     }
 
-    /// Tells the snapshot that a lent value is back. A missed step is made up for at once, as the next loan may be waiting.
-    pub fn end_loan(&mut self, key: Key<'_>) {
-        let Some(walk) = &self.walk else {
-            return;
-        };
-        let owes_step = walk.has_missed_step && walk.awaited_loan() == Some(key.bytes());
-        self.for_walk(key, Walk::end_loan);
-        if owes_step {
-            self.walk_some();
+    /// Takes over the saving of the value that was just put under `key`. It gives a piece at once if it may, as a value that commands
+    /// always borrow is never here when the walk takes its steps.
+    pub fn resume_save(&mut self, key: Key<'_>, mut save: Save) {
+        let epoch = self.epoch;
+        let mut entry = self.get_to_touch(key).expect("the value is here");
+        assert!(entry.epoch() == epoch, "the former value is saved or gone");
+        entry.set_epoch(!epoch);
+        save.enter(entry);
+        let walk = self.walk.take();
+        let mut walk = walk.unwrap_or_else(|| Box::new(Walk::for_arrivals()));
+        let has_turn = walk.long.has_turn_for(&save);
+        let place = Place::There(key.bytes().into());
+        if has_turn {
+            self.hand_piece_over(&mut walk, Long { place, save });
+        } else {
+            let measure = |last: &[u8]| self.past_bytes(last);
+            walk.pasts.turn_to(key.bytes(), measure);
+            walk.long.add(Long { place, save });
         }
-    }
-
-    /// True if the snapshot can't go on before a lent value is back.
-    pub fn awaits_loan(&self) -> bool {
-        self.walk
-            .as_ref()
-            .is_some_and(|walk| walk.awaited_loan().is_some())
+        self.walk = Some(walk);
     }
 
     /// Continues the snapshot with some entries, usually those of one bucket, or with a piece of a long entry. Returns
@@ -117,12 +125,7 @@ impl Database {
         let Some(mut walk) = self.walk.take() else {
             return false;
         };
-        walk.has_missed_step = walk.awaited_loan().is_some();
-        if walk.has_missed_step {
-            self.walk = Some(walk);
-            return true;
-        }
-        if let Some(long) = walk.take_long() {
+        if let Some(long) = walk.long.take_next() {
             self.hand_piece_over(&mut walk, long);
             self.walk = Some(walk);
             return true;
@@ -136,11 +139,10 @@ impl Database {
         true
     }
 
-    /// See [`Sink::upcoming`].
+    /// See [`LongSink::upcoming`](crate::keyspace::long_entries::LongSink::upcoming).
     pub fn upcoming_pieces(&self) -> Vec<Arc<Piece>> {
-        self.walk
-            .as_ref()
-            .map_or_else(Vec::new, |walk| walk.upcoming())
+        let walk = self.walk.as_ref().filter(|walk| !walk.is_cancelled());
+        walk.map_or_else(Vec::new, |walk| walk.long.upcoming())
     }
 
     /// True if the running snapshot has saved everything except for cold values.
@@ -190,21 +192,20 @@ impl Database {
     /// Passes the next piece of a long entry to the snapshot.
     fn hand_piece_over(&mut self, walk: &mut Walk, mut long: Long) {
         let epoch = self.epoch;
-        let has_more = match &mut long {
-            Long::There(key) => {
+        let save = &mut long.save;
+        let has_more = match &mut long.place {
+            Place::There(key) => {
                 walk.pasts.turn_to(key, |last| self.past_bytes(last));
                 let entry = self.get_to_touch(Key::new(key, self.seed));
-                entry.is_some_and(|entry| walk.hand_piece_over(entry, epoch))
+                walk.hand_piece_over(save, entry.expect("a save leaves with its entry"), epoch)
             }
-            Long::Gone(entry, _) => entry.edit(|entry| walk.hand_piece_over(entry, epoch)),
+            Place::Gone(entry, _) => entry.edit(|entry| walk.hand_piece_over(save, entry, epoch)),
         };
-        match long {
-            long if has_more => walk.put_back(long),
-            Long::There(_) => {}
-            Long::Gone(entry, bytes) => {
-                walk.freed(bytes);
-                self.discard(entry);
-            }
+        if has_more {
+            walk.long.add(long);
+        } else if let Place::Gone(entry, bytes) = long.place {
+            walk.freed(bytes);
+            self.discard(entry);
         }
     }
 

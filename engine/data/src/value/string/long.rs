@@ -54,7 +54,7 @@ impl Content {
 
 /// State of a point-in-time read.
 #[derive(Debug)]
-struct Past {
+pub(crate) struct Past {
     /// Length of the string in bytes when the read began.
     len: usize,
     /// Index of the block that the reader receives next.
@@ -102,6 +102,11 @@ impl LongString {
             Content::Own(bytes) => StringValue::Raw(bytes),
             Content::Shared(bytes) => StringValue::Shared(bytes),
         }
+    }
+
+    /// Replaces the state of the point-in-time read, which [`LongString::into_value`] would drop.
+    pub(crate) fn exchange_past(&mut self, past: Option<Box<Past>>) -> Option<Box<Past>> {
+        std::mem::replace(&mut self.past, past)
     }
 
     /// Heap memory of the content in bytes.
