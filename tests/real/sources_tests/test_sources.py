@@ -42,9 +42,9 @@ class Harm(ImportTest):
             self.assert_tool(0, "backup", named.folder / "backups", "--cluster", "--from", named.address)
             self.assertEqual(figure(nodes[1], "repl_backlog_active"), 0)
 
-    def nearly_full_cache(self, creation: str) -> Node:
+    def nearly_full_cache(self, creation: str, *options: str) -> Node:
         """Has 1.5 MB of room, and the key `large`. The script `creation` makes it, and may use `long`, which has 100 KB."""
-        source = self.cluster.server(REDIS8, ["--maxmemory-policy", "volatile-lru", "--latency-tracking", "no", "--rdbcompression", "no"])
+        source = self.cluster.server(REDIS8, ["--maxmemory-policy", "volatile-lru", "--latency-tracking", "no", "--rdbcompression", "no", *options])
         source.ask("EVAL", "for i = 1, 500 do redis.call('SETEX', i, 9999, string.rep('c', 10000)) end", 0)
         source.ask("EVAL", f"local long = string.rep('l', 100000) {creation}", 0)
         # The garbage of these scripts would become further room.
@@ -95,8 +95,16 @@ class Harm(ImportTest):
 
     def test_a_user_without_scripts_reads_a_value_that_exceeds_the_room(self) -> None:
         source = self.nearly_full_cache("for i = 1, 60 do redis.call('RPUSH', 'large', long) end")
-        source.ask("ACL", "SETUSER", "default", "-eval_ro")
-        self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+        source.ask("ACL", "SETUSER", "default", "-@scripting")
+        text = self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+        self.assertEqual(text.count("read without being measured"), 1, text)
+
+    def test_a_source_that_lacks_eval_ro_is_measured(self) -> None:
+        """As Redis 6 does."""
+        creation = "for i = 1, 600 do redis.call('RPUSH', 'large', i == 300 and string.rep(long, 60) or i) end"
+        source = self.nearly_full_cache(creation, "--rename-command", "EVAL_RO", "")
+        text = self.assert_harmless(source, 3, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+        self.assertIn('maxmemory: 1 key, "large"', text)
 
     def with_large_lua_heap(self, creation: str) -> Node:
         source = self.nearly_full_cache(creation)

@@ -4,6 +4,7 @@ pub(crate) mod census;
 pub(crate) mod definitions;
 pub(crate) mod dump;
 pub(crate) mod losses;
+mod measure;
 pub(crate) mod pieces;
 pub(crate) mod scan;
 pub(crate) mod seen;

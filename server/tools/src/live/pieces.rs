@@ -2,6 +2,7 @@
 //! learns of the change, and reads it again.
 
 use super::dump::Weighed;
+use super::measure::measure;
 use super::seen::Seen;
 use super::side::Side;
 use super::stream_head::{StreamHead, id_text, parse_id};
@@ -31,11 +32,6 @@ const MAX_OVERHEAD_BYTES: usize = 256;
 const MAX_GROUP_ITEM_BYTES: u64 = 2048;
 /// The default of `proto-max-bulk-len`.
 const MAX_ELEMENT_BYTES: u64 = 512 << 20;
-const MEASURE_SCRIPT: &[u8] = include_bytes!("measure.lua");
-/// A step of Lua's collector, over about 1 MiB. Returns 1 at the end of a cycle.
-const COLLECT_SCRIPT: &[u8] = b"return collectgarbage('step', 512) and 1 or 0";
-/// Other clients' scripts can end the cycles, so that no step of the tool ever does.
-const MAX_COLLECTION_STEPS: usize = 1000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -215,51 +211,6 @@ fn longest_field_bytes(side: &mut Side, key: &Key) -> Result<u64> {
         longest = longest.max(integer(side.reply()?).map_or(0, i64::unsigned_abs));
     }
     Ok(longest)
-}
-
-/// The bytes of the strings in a reply.
-struct ReplySize {
-    total: u64,
-    longest: u64,
-}
-
-/// Measures the reply to a command with a script, as no command tells the size of an element. A server evicts only between commands,
-/// and by then the script has freed its copy. None if that fails: Redis 6 lacks `EVAL_RO`, and a user may lack the permission.
-fn measure(side: &mut Side, key: &Key, request: &[&[u8]]) -> Result<Option<ReplySize>> {
-    let room = side.max_reply_bytes(key).to_string();
-    let mut words: Vec<&[u8]> = vec![b"EVAL_RO", MEASURE_SCRIPT, b"1", &key.name, room.as_bytes()];
-    words.extend_from_slice(request);
-    let Ok(
-        [
-            Value::Integer(total),
-            Value::Integer(longest),
-            Value::Integer(garbage),
-        ],
-    ) = fixed(side.ask(key, &words)?)
-    else {
-        return Ok(None);
-    };
-    collect_garbage(side, key, garbage.unsigned_abs())?;
-    Ok(Some(ReplySize {
-        total: total.unsigned_abs(),
-        longest: longest.unsigned_abs(),
-    }))
-}
-
-/// Counts the `bytes` that a measurement has left in Lua on the key's server, and frees all of them in short steps once they matter.
-fn collect_garbage(side: &mut Side, key: &Key, bytes: u64) -> Result<()> {
-    let limit = side.throttle.large_bytes() / 4;
-    let garbage = side.lua_garbage(key);
-    *garbage += bytes;
-    if *garbage > limit {
-        *garbage = 0;
-        for _ in 0..MAX_COLLECTION_STEPS {
-            if side.ask(key, &[b"EVAL_RO", COLLECT_SCRIPT, b"1", &key.name])? != Value::Integer(0) {
-                break;
-            }
-        }
-    }
-    Ok(())
 }
 
 /// The part of a value's weight, `bytes`, that its present elements account for.

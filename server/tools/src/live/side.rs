@@ -3,6 +3,7 @@
 //!
 //! Invariant: a side belongs to one layout and one set of processes. After any change it fails, and is replaced as a whole.
 
+use super::measure::Scripts;
 use super::selection::Selection;
 use super::throttle::{Memory, Throttle};
 use super::{Key, Result, Trouble};
@@ -91,6 +92,7 @@ pub(crate) struct Features {
     pub(super) may_expire_fields: bool,
     /// True once a server has refused one.
     pub(super) refuses_transactions: bool,
+    pub(super) scripts: Scripts,
     pub(super) has_memory_usage: bool,
     /// True if MEMORY USAGE takes SAMPLES.
     pub(super) has_samples: bool,
@@ -227,6 +229,7 @@ impl Side {
                 && self.offers(&[b"HPEXPIRETIME", b"darter", b"FIELDS", b"1", b"field"])?,
             may_expire_fields: expiring_nodes > 0,
             refuses_transactions: false,
+            scripts: Scripts::default(),
             has_memory_usage: self.offers(&[b"MEMORY", b"USAGE", b"darter"])?,
             has_samples: self.offers(&[b"MEMORY", b"USAGE", b"darter", b"SAMPLES", b"1"])?,
             shows_catalog: matches!(
