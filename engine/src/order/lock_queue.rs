@@ -25,14 +25,10 @@ impl LockQueue {
         std::iter::once(&self.first).chain(&self.others)
     }
 
-    /// Adds a request that precedes or follows all others.
+    /// Adds a request that follows all others.
     pub(super) fn add(&mut self, sequence: Sequence) {
-        if sequence < self.first {
-            self.others
-                .push_front(std::mem::replace(&mut self.first, sequence));
-        } else {
-            self.others.push_back(sequence);
-        }
+        debug_assert!(sequence > self.first, "requests come in order");
+        self.others.push_back(sequence);
     }
 
     /// Removes a request, and returns the first of the rest. After `None` the caller has to drop the queue.

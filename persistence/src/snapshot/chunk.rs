@@ -140,6 +140,11 @@ pub trait Outlet: Send + 'static {
         false
     }
 
+    /// False while the receiver is so far behind that no further entry should begin.
+    fn has_room(&self) -> bool {
+        true
+    }
+
     /// Receives a chunk.
     fn take(&mut self, chunk: Chunk);
 
@@ -520,7 +525,10 @@ impl<O: Outlet> LongSink for LongMaker<O> {
     }
 
     fn has_room(&self) -> bool {
-        self.unwritten_bytes.load(Relaxed) < MAX_UNWRITTEN
+        match self.open {
+            Some(_) => self.unwritten_bytes.load(Relaxed) < MAX_UNWRITTEN,
+            None => self.outlet.has_room(),
+        }
     }
 
     fn upcoming(&self) -> Vec<Arc<Piece>> {

@@ -212,6 +212,34 @@ fn snapshots_end_with_the_data_of_their_cuts_while_values_keep_moving() {
 
 #[test]
 #[ignore = "starts processes"]
+fn moves_and_loans_add_nothing_for_a_replica_that_does_not_read() {
+    const SETS: usize = 400;
+    let server = start(4, &["--repl-diskless-sync-delay", "0"]);
+    let mut client = connect(server.address());
+    // Each set is saved in a few pieces.
+    let members = Vec::from_iter((0..2100).map(|number| format!("{number:x>60}"))).join(" ");
+    succeed(&mut client, &format!("SADD s0 {members}"));
+    for set in 1..SETS {
+        succeed(&mut client, &format!("COPY s0 s{set}"));
+    }
+    let mut replica = connect(server.address());
+    assert!(ask(&mut replica, "REPLCONF capa eof").is_ok());
+    replica.queue("PSYNC ? -1").send().expect("the server runs");
+    let saved = |client: &mut Client| count(client, "persistence", "current_save_keys_processed");
+    until("the snapshot has begun", || saved(&mut client) > 0);
+    for round in 0..10 {
+        for set in 0..SETS {
+            succeed(&mut client, &format!("SINTERCARD 2 s{set} other{round}"));
+            succeed(&mut client, &format!("RENAME s{set} moved"));
+            succeed(&mut client, &format!("RENAME moved s{set}"));
+        }
+    }
+    let saved = saved(&mut client) as usize;
+    assert!(is_saving(&mut client) && saved < SETS / 2, "{saved} sets");
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn a_full_sync_is_whole_while_values_keep_moving() {
     let mut random = Random::new(number_from("FUZZ_SEED", 1));
     let (primary, mut writer) = filled(4, &["--repl-diskless-sync-delay", "0"]);

@@ -21,7 +21,7 @@ pub trait LongSink: Send {
     /// change before the last piece.
     fn piece(&mut self, entry: EntryMut<'_>) -> bool;
 
-    /// False while many of the pieces so far are not written. Only this entry's pieces count, as the writer may hold all others
+    /// False while the writer is behind. Once the entry has begun, only its own pieces count, as the writer may hold all others
     /// back until it is complete.
     fn has_room(&self) -> bool {
         true

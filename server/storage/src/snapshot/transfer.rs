@@ -406,6 +406,10 @@ impl Outlet for Pipe {
             .is_none_or(|slots| slots.contains(Slot::of(key)))
     }
 
+    fn has_room(&self) -> bool {
+        self.transfer.has_room()
+    }
+
     fn needs_groups_first(&self) -> bool {
         self.transfer.slots.get().is_some()
     }
