@@ -106,6 +106,12 @@ class Harm(ImportTest):
         text = self.assert_harmless(source, 3, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
         self.assertIn('maxmemory: 1 key, "large"', text)
 
+    def test_a_paused_source_that_lacks_eval_ro_is_read(self) -> None:
+        source = self.nearly_full_cache("for i = 1, 60 do redis.call('RPUSH', 'large', long) end", "--rename-command", "EVAL_RO", "")
+        source.ask("CLIENT", "PAUSE", 600_000, "WRITE")
+        text = self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+        self.assertNotIn("does not answer", text)
+
     def with_large_lua_heap(self, creation: str) -> Node:
         source = self.nearly_full_cache(creation)
         source.ask("CONFIG", "SET", "maxmemory", 0)

@@ -4,12 +4,15 @@ use super::side::Side;
 use super::{Key, Result};
 use crate::reach::reply::fixed;
 use data::resp::value::Value;
+use std::time::Duration;
 
 const MEASURE_SCRIPT: &[u8] = include_bytes!("measure.lua");
 /// A step of Lua's collector, over about 1 MiB. Returns 1 at the end of a cycle.
 const COLLECT_SCRIPT: &[u8] = b"return collectgarbage('step', 512) and 1 or 0";
 /// Other clients' scripts can end the cycles, so that no step of the tool ever does.
 const MAX_COLLECTION_STEPS: usize = 1000;
+/// Time in which a source that is not paused answers an empty script.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The command for scripts that the servers have not refused so far.
 #[derive(Clone, Copy, Default)]
@@ -68,23 +71,37 @@ fn collect_garbage(side: &mut Side, key: &Key, bytes: u64) -> Result<()> {
 /// Runs a script on a key. None if the servers run no scripts for this user.
 fn run(side: &mut Side, key: &Key, script: &[u8], arguments: &[&[u8]]) -> Result<Option<Value>> {
     loop {
-        let (command, next): (&[u8], _) = match side.features.scripts {
-            Scripts::EvalRo => (b"EVAL_RO", Scripts::Eval),
-            Scripts::Eval => (b"EVAL", Scripts::Refused),
+        let command: &[u8] = match side.features.scripts {
+            Scripts::EvalRo => b"EVAL_RO",
+            Scripts::Eval => b"EVAL",
             Scripts::Refused => return Ok(None),
         };
         let words = [&[command, script, b"1", &key.name], arguments].concat();
         match side.ask(key, &words)? {
-            Value::Error(why) if is_refusal(&why) => side.features.scripts = next,
+            Value::Error(why) if is_refusal(&why) => side.features.scripts = next_choice(side, key),
             reply => return Ok(Some(reply)),
         }
-        if matches!(next, Scripts::Refused) {
-            crate::complain(
-                "the source refuses EVAL_RO, so large values are read without being measured. \
-                 An element that exceeds its room will make it evict keys. To prevent that, allow +eval_ro",
-            );
-        }
     }
+}
+
+/// What is left after a refusal. Warns if that is nothing.
+fn next_choice(side: &Side, key: &Key) -> Scripts {
+    if matches!(side.features.scripts, Scripts::EvalRo) && answers_eval(side, key) {
+        return Scripts::Eval;
+    }
+    crate::complain(
+        "the source runs no scripts for this tool, so large values are read without being measured. An element that exceeds \
+         its room will make it evict keys. To prevent that, allow +eval_ro, or on Redis 6 +eval",
+    );
+    Scripts::Refused
+}
+
+/// Asks on a connection of its own, which a pause of writes may block.
+fn answers_eval(side: &Side, key: &Key) -> bool {
+    side.client_of(key).another().is_ok_and(|mut client| {
+        client.set_timeout(PROBE_TIMEOUT).is_ok()
+            && client.ask(&["EVAL", "return 1", "0"]) == Ok(Value::Integer(1))
+    })
 }
 
 /// True if an error is about the command for scripts itself, and not about the key.

@@ -296,6 +296,11 @@ impl Side {
         self.throttle.max_reply_bytes(self.owner(key))
     }
 
+    /// The connection to the key's server.
+    pub(super) fn client_of(&self, key: &Key) -> &Client {
+        &self.nodes[self.owner(key)].client
+    }
+
     /// Bytes that the tool's scripts have left in Lua on the key's server.
     pub(super) fn lua_garbage(&mut self, key: &Key) -> &mut u64 {
         let node = self.owner(key);
