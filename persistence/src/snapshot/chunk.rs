@@ -140,10 +140,13 @@ pub trait Outlet: Send + 'static {
         false
     }
 
-    /// False while the receiver is so far behind that no further entry should begin.
-    fn has_room(&self) -> bool {
+    /// False while no further long entry should begin, as the receiver is behind or has many unfinished ones.
+    fn may_begin(&self) -> bool {
         true
     }
+
+    /// Called when the long entry of this outlet begins.
+    fn note_begin(&mut self) {}
 
     /// Receives a chunk.
     fn take(&mut self, chunk: Chunk);
@@ -471,6 +474,7 @@ struct Open {
 impl<O: Outlet> LongMaker<O> {
     /// Writes everything that precedes the elements.
     fn open(&mut self, entry: Entry<'_>) -> Open {
+        self.outlet.note_begin();
         let version = self.encoding.version;
         let mut draft = Draft::in_buffer_of(&mut self.outlet).selecting(self.db, version);
         if self.outlet.needs_groups_first()
@@ -527,7 +531,7 @@ impl<O: Outlet> LongSink for LongMaker<O> {
     fn has_room(&self) -> bool {
         match self.open {
             Some(_) => self.unwritten_bytes.load(Relaxed) < MAX_UNWRITTEN,
-            None => self.outlet.has_room(),
+            None => self.outlet.may_begin(),
         }
     }
 

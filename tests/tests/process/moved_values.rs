@@ -108,7 +108,7 @@ fn no_move_waits_for_a_snapshot_or_saves_its_value_at_once() {
         let mut client = connect(server.address());
         client.queue_words(&["FUNCTION", "LOAD", LIBRARY]);
         client.flush().expect("the server answers");
-        for kind in 0..KINDS.len() {
+        for (kind, (adding, _)) in KINDS.iter().enumerate() {
             succeed(&mut client, "FLUSHALL");
             fill(&mut client, kind, "a");
             succeed(&mut client, "COPY a b");
@@ -120,7 +120,7 @@ fn no_move_waits_for_a_snapshot_or_saves_its_value_at_once() {
                     succeed(&mut client, command);
                 }
                 let saved = count(&mut client, "persistence", "current_save_keys_processed");
-                let case = format!("{commands:?} of {:?} on {cores} cores", KINDS[kind]);
+                let case = format!("{commands:?} after {adding} on {cores} cores");
                 assert_eq!(saved, 0, "{case}");
                 succeed(&mut client, "DEBUG PAUSE-CRON 0");
                 assert_eq!(digest_of_snapshot(&mut client), at_cut, "{case}");
@@ -236,6 +236,29 @@ fn moves_and_loans_add_nothing_for_a_replica_that_does_not_read() {
     }
     let saved = saved(&mut client) as usize;
     assert!(is_saving(&mut client) && saved < SETS / 2, "{saved} sets");
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn values_that_pass_through_a_database_do_not_all_begin() {
+    const STRINGS: u64 = 100;
+    let server = start(1, &[]);
+    let mut client = connect(server.address());
+    for key in 0..STRINGS {
+        succeed(&mut client, &format!("SETRANGE s{key} 1200000 x"));
+    }
+    let at_cut = ask(&mut client, "DEBUG DIGEST");
+    begin_paused_snapshot(&mut client);
+    for key in 0..STRINGS {
+        for line in ["SELECT 0", "MOVE % 1", "SELECT 1", "MOVE % 2"] {
+            succeed(&mut client, &line.replace('%', &format!("s{key}")));
+        }
+    }
+    // Each value that begins takes a buffer of more than 128 KiB.
+    let bytes = count(&mut client, "memory", "mem_budget_snapshot");
+    assert!((1..1 << 20).contains(&bytes), "{bytes} bytes");
+    succeed(&mut client, "DEBUG PAUSE-CRON 0");
+    assert_eq!(digest_of_snapshot(&mut client), at_cut);
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub trait LongSink: Send {
     /// change before the last piece.
     fn piece(&mut self, entry: EntryMut<'_>) -> bool;
 
-    /// False while the writer is behind. Once the entry has begun, only its own pieces count, as the writer may hold all others
+    /// False if the next piece should wait for the writer. Once the entry has begun, only its own pieces count, as the writer may hold all others
     /// back until it is complete.
     fn has_room(&self) -> bool {
         true
@@ -167,11 +167,16 @@ impl LongEntries {
         }
     }
 
-    /// Takes the entry whose next piece is due. Of several begun ones, the writer takes only one, so that one has room.
+    /// Index of the begun entry whose piece is due. The writer takes one of them, so sooner or later that one has room.
+    fn next_begun(&self) -> usize {
+        let with_room = self.begun.iter().position(|long| long.save.sink.has_room());
+        with_room.unwrap_or(0)
+    }
+
+    /// Takes the entry whose next piece is due.
     pub(super) fn take_next(&mut self) -> Option<Long> {
         if !self.begun.is_empty() {
-            let with_room = self.begun.iter().position(|long| long.save.sink.has_room());
-            return Some(self.begun.remove(with_room.unwrap_or(0)));
+            return Some(self.begun.remove(self.next_begun()));
         }
         self.gone.pop_front().or_else(|| {
             let (key, save) = self.there.pop_first()?;
@@ -195,9 +200,10 @@ impl LongEntries {
         }
     }
 
-    /// See [`LongSink::upcoming`]. They are of one entry, as a value with cold pieces takes no save elsewhere.
+    /// See [`LongSink::upcoming`]. Those of the entry that is due come first.
     pub(super) fn upcoming(&self) -> Vec<Arc<Piece>> {
-        let begun = self.begun.iter();
+        let (others, due) = self.begun.split_at(self.next_begun());
+        let begun = due.iter().chain(others);
         begun.flat_map(|long| long.save.sink.upcoming()).collect()
     }
 }

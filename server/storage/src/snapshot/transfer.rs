@@ -120,6 +120,8 @@ pub struct Transfer {
     buffers: AtomicI64,
     is_too_large: AtomicBool,
     in_flight: AtomicUsize,
+    /// Number of long entries that are saved in part.
+    begun_entries: AtomicUsize,
     /// Capacity of the largest chunk above [`LARGEST_SPARE`], by core.
     largest: Box<[Count]>,
     /// Number of databases that each core has yet to finish.
@@ -154,6 +156,7 @@ impl Transfer {
             buffers: AtomicI64::new(0),
             is_too_large: AtomicBool::new(false),
             in_flight: AtomicUsize::new(0),
+            begun_entries: AtomicUsize::new(0),
             largest: (0..cores).map(|_| Count::default()).collect(),
             open_pipes: (0..cores).map(|_| Count::default()).collect(),
             spare: (0..cores).map(|_| Mutex::default()).collect(),
@@ -190,7 +193,7 @@ impl Transfer {
                 transfer: self.clone(),
                 core: me.index(),
                 chunks: chunks.clone(),
-                is_for_long_entry: false,
+                content: Content::Database,
                 has_ended: false,
                 own_buffer: 0,
             };
@@ -374,10 +377,21 @@ struct Pipe {
     transfer: Arc<Transfer>,
     core: usize,
     chunks: Sender<Chunk>,
-    is_for_long_entry: bool,
+    content: Content,
     has_ended: bool,
     /// See [`Outlet::note_own_buffer`].
     own_buffer: usize,
+}
+
+/// What a pipe carries.
+#[derive(Clone, Copy)]
+enum Content {
+    /// The entries of a database that are not long.
+    Database,
+    /// A long entry before its first piece.
+    WaitingEntry,
+    /// A long entry from its first piece on.
+    BegunEntry,
 }
 
 impl Pipe {
@@ -392,7 +406,7 @@ impl Outlet for Pipe {
             transfer: self.transfer.clone(),
             core: self.core,
             chunks: self.chunks.clone(),
-            is_for_long_entry: true,
+            content: Content::WaitingEntry,
             has_ended: false,
             own_buffer: 0,
         }
@@ -406,8 +420,15 @@ impl Outlet for Pipe {
             .is_none_or(|slots| slots.contains(Slot::of(key)))
     }
 
-    fn has_room(&self) -> bool {
-        self.transfer.has_room()
+    fn may_begin(&self) -> bool {
+        // The writer takes one of them at a time, and holds the chunks of all others back.
+        let begun = self.transfer.begun_entries.load(Ordering::Relaxed);
+        self.transfer.has_room() && begun < self.transfer.spare.len()
+    }
+
+    fn note_begin(&mut self) {
+        self.content = Content::BegunEntry;
+        self.transfer.begun_entries.fetch_add(1, Ordering::Relaxed);
     }
 
     fn needs_groups_first(&self) -> bool {
@@ -447,9 +468,11 @@ impl Outlet for Pipe {
 
     #[inline]
     fn note_key(&mut self) {
-        match self.is_for_long_entry {
-            true => self.transfer.long_keys[self.core].add_one_shared(),
-            false => self.transfer.keys[self.core].add_one(),
+        match self.content {
+            Content::Database => self.transfer.keys[self.core].add_one(),
+            Content::WaitingEntry | Content::BegunEntry => {
+                self.transfer.long_keys[self.core].add_one_shared()
+            }
         }
     }
 
@@ -464,8 +487,10 @@ impl Outlet for Pipe {
 
 impl Drop for Pipe {
     fn drop(&mut self) {
-        if !self.is_for_long_entry {
-            self.open_pipes().fetch_sub(1, Ordering::Relaxed);
+        match self.content {
+            Content::Database => _ = self.open_pipes().fetch_sub(1, Ordering::Relaxed),
+            Content::WaitingEntry => {}
+            Content::BegunEntry => _ = self.transfer.begun_entries.fetch_sub(1, Ordering::Relaxed),
         }
         if !self.has_ended {
             self.transfer.give_up();
