@@ -18,12 +18,13 @@ use std::sync::{Arc, Weak};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Walker(Arc<()>);
 
-/// Tells other threads when a shard's part in a snapshot is over, also for the values that have left it.
+/// Tells other threads when a shard's part in a snapshot is over. An unsaved value that leaves stays in this part, unless it arrives at
+/// a shard that is still walking. So when all parts are over, no shard walks.
 #[derive(Debug)]
 pub struct WalkWatch(Weak<()>);
 
 impl WalkWatch {
-    /// True if no shard has work left for this part, other than a shard whose own part is not over.
+    /// True if this part is over. It does not begin again.
     pub fn is_over(&self) -> bool {
         self.0.strong_count() == 0
     }

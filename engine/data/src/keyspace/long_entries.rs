@@ -21,8 +21,8 @@ pub trait LongSink: Send {
     /// change before the last piece.
     fn piece(&mut self, entry: EntryMut<'_>) -> bool;
 
-    /// False if the next piece should wait for the writer. Once the entry has begun, only its own pieces count, as the writer may hold all others
-    /// back until it is complete.
+    /// False if the next piece should wait for the writer. Once the entry has begun, only its own pieces count, as the writer
+    /// may hold all others back until it is complete.
     fn has_room(&self) -> bool {
         true
     }
