@@ -52,9 +52,9 @@ def dropping(port: int, *packets: str) -> Iterator[None]:
         subprocess.run(["nft", f"delete table ip cut{port}"], check=True)
 
 
-def unreachable(port: int) -> contextlib.AbstractContextManager[None]:
-    """Lets no packet reach this port, so that its connection does not notice the end of its peer."""
-    return dropping(port, f"tcp dport {port}")
+def unreachable(port: int, peer: int) -> contextlib.AbstractContextManager[None]:
+    """Keeps the connection at `port` from noticing the end of `peer`. Connections to other servers may get the same local port."""
+    return dropping(port, f"tcp sport {peer} tcp dport {port}")
 
 
 def cut_off(node: SeparableNode) -> contextlib.AbstractContextManager[None]:

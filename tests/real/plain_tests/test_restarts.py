@@ -324,7 +324,7 @@ class WithVoters(PlainTest):
         stale.stop(signal.SIGKILL)
         self.write(self.primary, "new", 1)
         port = re.search(r" laddr=\S+:(\d+)", newest.ask("CLIENT", "LIST", "TYPE", "master"))[1]
-        with unreachable(int(port)):
+        with unreachable(int(port), self.primary.port):
             for node in (self.primary, *self.voters):
                 node.stop(signal.SIGKILL)
             shutil.rmtree(self.primary.folder / "appendonlydir")
