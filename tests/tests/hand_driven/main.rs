@@ -6,6 +6,7 @@ mod acl;
 mod admitted_commands;
 mod client_and_config;
 mod command_docs;
+mod counted_memory;
 mod dealing;
 mod expiry_between_hops;
 mod fuzz;

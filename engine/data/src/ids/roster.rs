@@ -6,10 +6,7 @@ use std::sync::Arc;
 
 use super::Column;
 use crate::table::past::PastReads;
-use crate::table::size_class::size_class;
-
-/// Mean bytes of a name in the B-tree and in `ids`.
-const INDEX_BYTES: usize = 40;
+use crate::table::size_class::{size_class, tree_bytes};
 
 #[derive(Clone, Debug)]
 struct Entry<T> {
@@ -37,7 +34,8 @@ impl<T: Clone> Roster<T> {
 
     /// Memory in bytes, without what the values own.
     pub(crate) fn allocated(&self) -> usize {
-        self.bytes + self.entries.end() as usize * size_of::<Entry<T>>()
+        let by_name = tree_bytes::<(Arc<[u8]>, u32)>(self.len());
+        self.bytes + self.entries.bytes() + self.ids.bytes() + by_name
     }
 
     pub(crate) fn find(&self, name: &[u8]) -> Option<u32> {
@@ -125,7 +123,7 @@ impl<T: Clone> Roster<T> {
 }
 
 fn name_bytes(name: &[u8]) -> usize {
-    INDEX_BYTES + size_class(2 * size_of::<usize>() + name.len())
+    size_class(2 * size_of::<usize>() + name.len())
 }
 
 impl<T: Clone> PastReads for Roster<T> {

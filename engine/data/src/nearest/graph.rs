@@ -202,15 +202,10 @@ impl Graph {
         self.entry.map_or(0, |entry| self.links(entry).level())
     }
 
-    /// Memory in bytes, without the places of deleted nodes.
+    /// Memory in bytes.
     pub fn allocated(&self) -> usize {
-        self.nodes.len() * (size_of::<Links>() + GROWTH * size_of::<u32>())
-            + self.ends * size_of::<u32>()
-    }
-
-    /// Bytes that the table of links keeps for ids without a node.
-    pub fn vacant_bytes(&self) -> usize {
-        self.links.bytes() + self.nodes.bytes() - self.nodes.len() * size_of::<Links>()
+        let link_places = self.nodes.len() * GROWTH + self.ends;
+        self.links.bytes() + self.nodes.bytes() + link_places * size_of::<u32>()
     }
 
     /// The links of a node; none if there is no such node.

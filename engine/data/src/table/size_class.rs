@@ -21,6 +21,21 @@ pub const fn buffer_bytes<T>(vec: &Vec<T>) -> usize {
     size_class(vec.capacity() * size_of::<T>())
 }
 
+/// Approximate bytes of a `BTreeMap` or `BTreeSet` with `len` entries of the type `T`. Even one entry takes a whole node.
+#[inline]
+pub const fn tree_bytes<T>(len: usize) -> usize {
+    const NODE_ENTRIES: usize = 11;
+    const NODE_HEADER_BYTES: usize = 12;
+    /// Nodes are split in halves, and inner ones are larger.
+    const MEAN_ENTRIES: usize = 7;
+    let node = size_class(NODE_HEADER_BYTES + NODE_ENTRIES * size_of::<T>());
+    match len {
+        0 => 0,
+        1..=NODE_ENTRIES => node,
+        _ => node * (1 + len.div_ceil(MEAN_ENTRIES)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::size_class;

@@ -157,7 +157,7 @@ impl Collection for Suggestions {
     fn allocated(&self) -> usize {
         size_class(size_of::<Self>())
             + self.roster.allocated()
-            + self.len() * tree::ENTRY_BYTES
+            + tree::bytes(self.len())
             + self.payload_bytes
     }
 

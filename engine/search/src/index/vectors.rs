@@ -704,10 +704,7 @@ impl Vectors {
             + self.points.owners.bytes()
             + self.outside.bytes()
             + self.waiting.bytes()
-            + self
-                .graph
-                .as_ref()
-                .map_or(0, |graph| graph.allocated() + graph.vacant_bytes())
+            + self.graph.as_ref().map_or(0, Graph::allocated)
     }
 
     /// See [`Column::defrag`].

@@ -1,6 +1,6 @@
 //! The expiry times of a large hash's fields in ascending order, each with the hash of its name.
 
-use crate::table::size_class::size_class;
+use crate::table::size_class::{size_class, tree_bytes};
 use crate::time::UnixMillis;
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Included};
@@ -10,9 +10,6 @@ pub(super) type Expiry = (UnixMillis, u64);
 
 /// Maximum length of the sorted vector.
 const MAX_FEW: usize = if cfg!(test) { 8 } else { 64 };
-
-/// Memory for each expiry in a B-tree, whose nodes are about half full.
-const TREE_BYTES: usize = 2 * size_of::<Expiry>();
 
 /// A set of expiries.
 #[derive(Clone)]
@@ -168,7 +165,9 @@ impl Expiries {
     /// Heap memory in bytes.
     pub(super) fn allocated(&self) -> usize {
         match self {
-            Expiries::Many(tree) => size_class(size_of::<Tree>()) + tree.all.len() * TREE_BYTES,
+            Expiries::Many(tree) => {
+                size_class(size_of::<Tree>()) + tree_bytes::<Expiry>(tree.all.len())
+            }
             Expiries::Few(few) => size_class(few.capacity() * size_of::<Expiry>()),
         }
     }

@@ -130,11 +130,11 @@ impl Series {
 
     /// Adds a rule. Invariant: no other rule has its target.
     pub fn add_rule(&mut self, rule: Rule, bucket: Option<OpenBucket>) {
-        Arc::make_mut(&mut self.settings)
-            .relations
-            .get_or_insert_default()
-            .rules
-            .push(rule);
+        let relations = &mut Arc::make_mut(&mut self.settings).relations;
+        let rules = &mut relations.get_or_insert_default().rules;
+        // Spare room would not count for the size of the series.
+        rules.reserve_exact(1);
+        rules.push(rule);
         self.buckets = [&self.buckets[..], &[bucket]].concat().into();
     }
 

@@ -417,6 +417,9 @@ impl<V: Allocated + Clone> IdMap<V> {
             + self.value_bytes
     }
 
+    /// Heap memory of a map with one chunk, in bytes, without its pairs.
+    pub(super) const CHUNK_BYTES: usize = size_of::<Chunk<V>>();
+
     /// Takes a step of defragmentation; see [`crate::defrag`].
     /// The cursor is the index of a chunk, for whose values `each` is called.
     pub(super) fn defrag(

@@ -11,15 +11,14 @@ use std::sync::Arc;
 
 use super::Stream;
 use super::id::StreamId;
+use crate::table::size_class::tree_bytes;
 use crate::time::UnixMillis;
 
 /// Maximum number of expired records that one addition removes.
 const SWEPT: usize = 16;
 
-/// Memory of a producer without its records: its places in two half-full trees, the first leaf of its index, which has room
-/// for 11 records, and its shortest queue, which has room for 4.
-const PRODUCER_BYTES: usize =
-    2 * size_of::<(Name, Producer, Record)>() + (11 + 4) * size_of::<Record>();
+/// Memory of a producer without its records: the first node of its index, and its shortest queue, which has room for 4.
+const PRODUCER_BYTES: usize = tree_bytes::<Record>(1) + 4 * size_of::<Record>();
 
 type Name = Arc<[u8]>;
 /// A token, and the entry that was added for it.
@@ -207,7 +206,9 @@ impl Producers {
 
     /// Estimate of the memory in bytes.
     pub fn allocated(&self) -> usize {
-        size_of::<Self>() + self.by_name.len() * PRODUCER_BYTES + self.bytes
+        let len = self.by_name.len();
+        let trees = tree_bytes::<(Name, Producer)>(len) + tree_bytes::<(StreamId, Name)>(len);
+        size_of::<Self>() + trees + len * PRODUCER_BYTES + self.bytes
     }
 }
 

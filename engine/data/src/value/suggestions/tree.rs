@@ -6,8 +6,6 @@ use super::Entries;
 const MAX_WIDTH: usize = 31;
 /// A node with fewer summaries is merged with a neighbour.
 const MIN_WIDTH: usize = 10;
-/// Mean bytes of the tree for each suggestion.
-pub(super) const ENTRY_BYTES: usize = 56;
 /// Number of lengths for which a summary has a score of their own.
 const LENGTHS: usize = 4;
 
@@ -49,6 +47,11 @@ pub(super) struct Node {
     /// One for each child, or in a leaf for each suggestion.
     pub summaries: Vec<Summary>,
     pub children: Vec<Node>,
+}
+
+/// Approximate bytes of a tree with `len` suggestions. Nodes are about half full, and the smallest has room for four.
+pub(super) fn bytes(len: usize) -> usize {
+    (2 * len).max(4) * size_of::<Summary>()
 }
 
 /// Invariant: the id is in use.

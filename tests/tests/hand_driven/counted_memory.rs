@@ -1,0 +1,89 @@
+//! What counts for `maxmemory` is what the values of each type take from the allocator, whether they are tiny or not.
+
+use config::Settings;
+use darter_tests::hand_driven::{ClientId, HandDriven};
+
+const ELEMENTS: usize = 600;
+/// Elements in each key. The last size leaves vectors that double their room with little more than half in use.
+const SIZES: [usize; 4] = [1, 4, 30, ELEMENTS];
+/// The database's own memory, which goes with its last key.
+const DATABASE_BYTES: u64 = 4 << 10;
+
+/// Commands that add an element to the key `@`. `#` is its number.
+const WRITES: &[&[&str]] = &[
+    &["SET @ text:# EX 9000"],
+    &["APPEND @ text:#"],
+    &["HSET @ # text"],
+    &["HSETEX @ EX 9000 FIELDS 1 # text"],
+    &["RPUSH @ text:#"],
+    &["SADD @ #"],
+    &["SADD @ text:#"],
+    &["ZADD @ # text:#"],
+    &["PFADD @ #"],
+    &["XADD @ * field #"],
+    &["XADD @ IDMP producer # * field text"],
+    &["XADD @ IDMP producer:# token * field text"],
+    &["XGROUP CREATE @ group:# $ MKSTREAM"],
+    &[
+        "EVAL redis.pcall(unpack(ARGV)) 1 @ XGROUP CREATE @ group $ MKSTREAM",
+        "XADD @ * field text",
+        "XREADGROUP GROUP group consumer:# STREAMS @ >",
+    ],
+    &["ARINSERT @ text:#"],
+    &["ARSET @ #00 text"],
+    &["JSON.SET @ $ {} NX", "JSON.SET @ $.field# [#]"],
+    &["TS.ADD @ # # LABELS name @"],
+    &[
+        "TS.CREATE @:#",
+        "TS.ADD @ # #",
+        "TS.CREATERULE @ @:# AGGREGATION avg 10",
+    ],
+    &["VADD @ VALUES 3 # 1 2 text:# EF 8"],
+    &["VADD @ REDUCE 2 VALUES 3 # 1 2 text:# EF 8 NOQUANT SETATTR [#]"],
+    &["FT.SUGADD @ text:# 1 PAYLOAD text"],
+    &["BF.ADD @ #"],
+    &["CF.ADD @ #"],
+    &["CMS.INITBYDIM @:# 20 1"],
+    &["TOPK.RESERVE @:# 5", "TOPK.ADD @:# text"],
+    &["TDIGEST.CREATE @:# COMPRESSION 20", "TDIGEST.ADD @:# #"],
+];
+
+fn figure(server: &mut HandDriven, client: ClientId, name: &str) -> u64 {
+    let info = server.ask(client, "INFO memory");
+    let mut fields = info.lines().filter_map(|line| line.split_once(':'));
+    let (_, value) = fields.find(|(other, _)| *other == name).unwrap();
+    value.parse().unwrap()
+}
+
+fn fill(server: &mut HandDriven, client: ClientId, commands: &[&str], size: usize) {
+    let lines = commands.join("\r\n") + "\r\n";
+    for number in 0..ELEMENTS {
+        let lines = lines.replace('@', &format!("key:{}", number / size));
+        server.send(client, lines.replace('#', &number.to_string()).as_bytes());
+    }
+    server.settle();
+    let replies = server.take_text(client);
+    let error = replies.lines().find(|line| line.starts_with('-'));
+    assert_eq!(error, None, "{commands:?}");
+}
+
+#[test]
+fn values_take_at_most_an_eighth_more_than_they_count_and_at_least_half() {
+    let mut server = HandDriven::new(1, Settings::default());
+    let client = server.connect();
+    let mut wrong = Vec::new();
+    for commands in WRITES {
+        for size in SIZES {
+            fill(&mut server, client, commands, size);
+            let counted = figure(&mut server, client, "used_memory_data");
+            let full = figure(&mut server, client, "used_memory");
+            assert_eq!(server.ask(client, "FLUSHALL SYNC"), "+OK\r\n");
+            let freed = full.saturating_sub(figure(&mut server, client, "used_memory"));
+            let is_too_large = freed > counted + counted / 8 + DATABASE_BYTES;
+            if is_too_large || freed + DATABASE_BYTES < counted / 2 {
+                wrong.push(format!("{commands:?} x {size}: {freed} for {counted}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
