@@ -63,6 +63,11 @@ impl UnderWay {
         self.units >= MOST_UNITS || self.kib >= MOST_KIB
     }
 
+    /// Total size of the units in bytes, without short ones.
+    pub fn bytes(self) -> u64 {
+        self.kib << 10
+    }
+
     /// Counts a unit that is submitted.
     #[inline]
     pub fn begin(&mut self, tag: Tag) {

@@ -75,6 +75,11 @@ impl Units {
         self.input.len() - self.start
     }
 
+    /// Bytes of its buffer, with the room of units that were taken.
+    pub fn allocated(&self) -> usize {
+        self.input.capacity()
+    }
+
     /// Appends received bytes.
     pub fn put(&mut self, bytes: &[u8]) {
         self.drop_taken();
@@ -90,7 +95,7 @@ impl Units {
         }
     }
 
-    /// Frees the room of a backlog that has been applied, as it counts against `maxmemory`.
+    /// Frees the room of a backlog that has been applied.
     fn shrink(&mut self) {
         if self.waiting() == 0 {
             self.drop_taken();

@@ -179,6 +179,7 @@ fn core_gauges(core: &ServerCore, clients: ClientCounts) -> Gauges {
         links: links as u64,
         link_bytes: link_bytes as u64,
         move_bytes: core.cluster.as_ref().map_or(0, |it| it.move_bytes() as u64),
+        unapplied_bytes: core.replication.unapplied_memory(),
         tier_bytes: shard.tier.as_ref().map_or(0, |tier| tier.queued_bytes()),
         changes: shard.changed_elements(),
         changes_at_flush: shard.changes_at_flush,

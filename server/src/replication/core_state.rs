@@ -47,6 +47,11 @@ impl CoreReplication {
         self.followed.is_some()
     }
 
+    /// Bytes that hold the primary's stream until it has run.
+    pub(crate) fn unapplied_memory(&self) -> u64 {
+        self.followed.as_deref().map_or(0, Followed::stream_memory)
+    }
+
     /// True if this core serves replicas.
     pub(crate) fn has_replicas(&self) -> bool {
         !self.supplied.is_empty()

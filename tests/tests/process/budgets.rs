@@ -195,6 +195,25 @@ fn a_swapdb_load_keeps_the_bound_and_waits_for_a_failing_disk() {
 
 #[test]
 #[ignore = "starts the server"]
+fn the_stream_that_a_replica_has_yet_to_apply_is_in_its_budget() {
+    const WAITING: u64 = 8 << 20;
+    let budget = |client: &mut Client| count(client, "memory", "mem_budget_replication");
+    let (primary, mut writer) = start(2, "");
+    let (_server, mut replica) = start(2, "");
+    follow(&mut replica, primary.address());
+    assert!(ask(&mut replica, "CLIENT PAUSE 600000 WRITE").is_ok());
+    for _ in 0..400 {
+        settle(writer.queue_words(&["SET", "key", &"v".repeat(64 << 10)]));
+    }
+    until("the stream waits", || budget(&mut replica) >= WAITING);
+    assert!(ask(&mut replica, "CLIENT UNPAUSE").is_ok());
+    until("the buffers are freed", || {
+        budget(&mut replica) < WAITING / 2
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
 fn all_shards_share_the_threads_of_the_tier() {
     let (_server, mut client) = start(16, "--tier-dir . --tier-always yes --io-backend epoll");
     ask(&mut client, "DEBUG POPULATE 2000 key 3000");

@@ -126,6 +126,8 @@ counters! {
         link_bytes,
         /// Bytes of the writes that wait for the target of a slot move.
         move_bytes,
+        /// Memory of a replica for the stream that it has not applied.
+        unapplied_bytes,
         /// Bytes on their way to and from the tier's disk.
         tier_bytes,
         /// Memory of the Lua machines without a library, in bytes.

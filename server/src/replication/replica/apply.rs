@@ -103,6 +103,11 @@ impl Applying {
         self.sent.len()
     }
 
+    /// Bytes of the buffers and submitted commands that hold the stream until it has run.
+    pub fn memory(&self) -> u64 {
+        (self.units.allocated() + self.sent.capacity()) as u64 + self.under_way.bytes()
+    }
+
     /// Database selected after the last submitted unit.
     pub fn db(&self) -> DbIndex {
         self.units.db()

@@ -141,6 +141,11 @@ impl Followed {
         )
     }
 
+    /// See [`Applying::memory`].
+    pub(in crate::replication) fn stream_memory(&self) -> u64 {
+        self.applying.memory()
+    }
+
     /// True if core 0 must not read from the primary at present.
     fn is_choked(&self) -> bool {
         let store = self.store.as_ref();
