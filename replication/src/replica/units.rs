@@ -75,9 +75,10 @@ impl Units {
         self.input.len() - self.start
     }
 
-    /// Bytes of its buffer, with the room of units that were taken.
+    /// Approximate memory in bytes. The commands of an unfinished transaction are there twice: as input, and in the queue.
     pub fn allocated(&self) -> usize {
-        self.input.capacity()
+        let queued = self.at - self.start + self.queue.capacity() * size_of::<Queued>();
+        self.input.capacity() + self.spans.capacity() * size_of::<Span>() + queued
     }
 
     /// Appends received bytes.
@@ -238,6 +239,16 @@ mod tests {
         "REPLCONF GETACK *",
         "SET d 5",
     ];
+
+    #[test]
+    fn an_unfinished_transaction_counts_twice() {
+        let write = format!("SET key {}", "v".repeat(100_000));
+        let bytes = stream(&["MULTI", &write, &write]);
+        let mut units = Units::default();
+        units.put(&bytes);
+        assert!(matches!(units.take_next(), Ok(None)));
+        assert_eq!(units.allocated() / bytes.len(), 2);
+    }
 
     #[test]
     fn a_transaction_is_one_unit() {

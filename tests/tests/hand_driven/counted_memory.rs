@@ -7,7 +7,7 @@ const ELEMENTS: usize = 600;
 /// Elements in each key. The last size leaves vectors that double their room with little more than half in use.
 const SIZES: [usize; 4] = [1, 4, 30, ELEMENTS];
 /// The database's own memory, which goes with its last key.
-const DATABASE_BYTES: u64 = 4 << 10;
+const DATABASE_BYTES: u64 = 12 << 10;
 
 /// Commands that add an element to the key `@`. `#` is its number.
 const WRITES: &[&[&str]] = &[
@@ -15,6 +15,7 @@ const WRITES: &[&[&str]] = &[
     &["APPEND @ text:#"],
     &["HSET @ # text"],
     &["HSETEX @ EX 9000 FIELDS 1 # text"],
+    &["HSETEX @ EX 9# FIELDS 1 # text"],
     &["RPUSH @ text:#"],
     &["SADD @ #"],
     &["SADD @ text:#"],
@@ -28,6 +29,12 @@ const WRITES: &[&[&str]] = &[
         "EVAL redis.pcall(unpack(ARGV)) 1 @ XGROUP CREATE @ group $ MKSTREAM",
         "XADD @ * field text",
         "XREADGROUP GROUP group consumer:# STREAMS @ >",
+    ],
+    &[
+        "EVAL redis.pcall(unpack(ARGV)) 1 @ XGROUP CREATE @ group $ MKSTREAM",
+        "XADD @ #-1 field text",
+        "XREADGROUP GROUP group consumer:# STREAMS @ >",
+        "XACK @ group #-1",
     ],
     &["ARINSERT @ text:#"],
     &["ARSET @ #00 text"],
@@ -71,6 +78,12 @@ fn fill(server: &mut HandDriven, client: ClientId, commands: &[&str], size: usiz
 fn values_take_at_most_an_eighth_more_than_they_count_and_at_least_half() {
     let mut server = HandDriven::new(1, Settings::default());
     let client = server.connect();
+    // `used_memory` is never below the data plus a reserve. An open transaction keeps it above that, where it is the allocator's count.
+    let holder = server.connect();
+    server.ask(holder, "MULTI");
+    for _ in 0..200 {
+        server.ask(holder, &format!("ECHO {}", "x".repeat(20_000)));
+    }
     let mut wrong = Vec::new();
     for commands in WRITES {
         for size in SIZES {

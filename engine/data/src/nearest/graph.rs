@@ -202,7 +202,7 @@ impl Graph {
         self.entry.map_or(0, |entry| self.links(entry).level())
     }
 
-    /// Memory in bytes.
+    /// Approximate memory in bytes.
     pub fn allocated(&self) -> usize {
         let link_places = self.nodes.len() * GROWTH + self.ends;
         self.links.bytes() + self.nodes.bytes() + link_places * size_of::<u32>()

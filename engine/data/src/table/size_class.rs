@@ -26,8 +26,8 @@ pub const fn buffer_bytes<T>(vec: &Vec<T>) -> usize {
 pub const fn tree_bytes<T>(len: usize) -> usize {
     const NODE_ENTRIES: usize = 11;
     const NODE_HEADER_BYTES: usize = 12;
-    /// Nodes are split in halves, and inner ones are larger.
-    const MEAN_ENTRIES: usize = 7;
+    /// For entries that come in order, which fill nodes least.
+    const MEAN_ENTRIES: usize = 6;
     let node = size_class(NODE_HEADER_BYTES + NODE_ENTRIES * size_of::<T>());
     match len {
         0 => 0,

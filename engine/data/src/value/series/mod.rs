@@ -145,6 +145,7 @@ impl Series {
             relations.source.take_if(|source| **source == *key);
             if let Some(at) = rule {
                 relations.rules.remove(at);
+                relations.rules.shrink_to_fit();
                 self.buckets = [&self.buckets[..at], &self.buckets[at + 1..]]
                     .concat()
                     .into();

@@ -98,12 +98,11 @@ impl Allocated for Group {
     #[inline]
     fn allocated(&self) -> usize {
         // A pending entry also has its ID at its consumer. The index by idle time is left out, as a read may build it.
-        let busy_consumers = self.consumers.len().min(self.pending.len());
         size_of::<Group>()
             + self.name.len()
             + self.pending.allocated()
             + self.pending.len() * size_of::<StreamId>()
-            + busy_consumers * IdMap::<()>::CHUNK_BYTES
+            + self.consumers.len() * IdMap::<()>::CHUNK_BYTES
             + self.consumers.allocated()
     }
 }

@@ -417,7 +417,7 @@ impl<V: Allocated + Clone> IdMap<V> {
             + self.value_bytes
     }
 
-    /// Heap memory of a map with one chunk, in bytes, without its pairs.
+    /// Bytes of the place for a chunk. A map keeps at least one when it becomes empty.
     pub(super) const CHUNK_BYTES: usize = size_of::<Chunk<V>>();
 
     /// Takes a step of defragmentation; see [`crate::defrag`].
