@@ -170,16 +170,9 @@ fn evict(client: &mut Client) {
         client.flush().expect("the server answers");
     };
     write(client, "old");
-    let used = info(client, "memory", "used_memory");
-    let used: u64 = used.parse().expect("the size is a number");
-    ask(client, &format!("CONFIG SET maxmemory {used}"));
-    // The limit includes the log that was still on its way to disk and replica, so it may leave room for more than one round.
-    for round in 0..10 {
-        write(client, &format!("new{round}:"));
-        if count(client, "stats", "evicted_keys") > 0 {
-            break;
-        }
-    }
+    // Less than the two rounds need. The present size won't do: random writers may leave huge values that are about to be freed.
+    ask(client, "CONFIG SET maxmemory 12mb");
+    write(client, "new");
     ask(client, "CONFIG SET maxmemory 0");
 }
 
