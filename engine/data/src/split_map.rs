@@ -1,5 +1,5 @@
-//! A hash map that grows in small steps, for names of which clients can create millions. One table would stop its core whenever it
-//! doubles.
+//! A hash map that grows and shrinks in small steps, for names of which clients can create millions. One table would stop its core
+//! whenever it doubles.
 //!
 //! This is linear hashing with small tables as buckets: for each `PART_LEN` further entries, the next table in turn is split.
 
@@ -111,16 +111,27 @@ impl<K: Hash + Eq, V> SplitMap<K, V> {
         let at = self.part_of(key);
         let value = self.parts.get_mut(at)?.remove(key)?;
         self.len -= 1;
+        self.shrink(at);
         Some(value)
     }
 
-    /// Frees the room of removed entries.
-    pub fn release_unused(&mut self) {
-        if self.is_empty() {
-            self.parts.truncate(1);
+    /// Frees the room of a table's removed entries, once that is most of it.
+    fn shrink(&mut self, at: usize) {
+        if self.is_empty() && self.parts.len() > 1 {
+            self.parts = Vec::new();
+            return;
         }
-        for part in &mut self.parts {
-            part.shrink_to(room_for(part.len()));
+        let len = self.parts[at].len();
+        // Tables are never merged, so only a single one keeps room for the usual few entries.
+        let room = if self.parts.len() == 1 {
+            room_for(len)
+        } else {
+            2 * len
+        };
+        let part = &mut self.parts[at];
+        // `capacity` would fall with removals, although the table stays.
+        if part.allocation_size() > 4 * room * (size_of::<(K, V)>() + 1) {
+            part.shrink_to(room);
         }
     }
 
@@ -158,5 +169,30 @@ mod tests {
             assert_eq!(map.remove(number.to_string().as_str()), Some(number));
         }
         assert!(map.is_empty());
+    }
+
+    #[test]
+    fn removed_entries_leave_little_memory() {
+        let bytes = |map: &SplitMap<u64, u64>| -> usize {
+            map.parts.iter().map(HashMap::allocation_size).sum()
+        };
+        for (count, survivors) in [
+            (1000, 0),
+            (1000, 10),
+            (50_000, 0),
+            (50_000, 10),
+            (50_000, 2000),
+        ] {
+            let mut map = SplitMap::<u64, u64>::default();
+            (0..count).for_each(|number| _ = map.get_or_insert_with(number, || number));
+            (survivors..count).for_each(|number| _ = map.remove(&number));
+            assert!(
+                bytes(&map) <= 160 * survivors as usize + 2200,
+                "{} bytes for {survivors} of {count}",
+                bytes(&map)
+            );
+            assert!((0..survivors).all(|number| map.get(&number) == Some(&number)));
+            assert_eq!(*map.get_or_insert_with(count, || 7), 7);
+        }
     }
 }

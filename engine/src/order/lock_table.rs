@@ -136,7 +136,6 @@ impl LockTable {
         self.queues.shrink_to(room_for(self.queues.len()));
         self.everything.shrink_to(room_for(self.everything.len()));
         self.wide.shrink_to(room_for(self.wide.len()));
-        self.ties.release_unused();
         self.early_ties.shrink_to(room_for(self.early_ties.len()));
         self.ended_ties.shrink_to(room_for(self.ended_ties.len()));
     }

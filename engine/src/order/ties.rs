@@ -39,12 +39,6 @@ impl Ties {
         self.keys.move_to(partition, &mut other.keys);
     }
 
-    pub(super) fn release_unused(&mut self) {
-        for keys in self.keys.values_mut() {
-            keys.release_unused();
-        }
-    }
-
     pub(super) fn add(&mut self, tie: &Tie) {
         for key in &tie.keys {
             let mentions = self

@@ -4,6 +4,7 @@
 
 use super::Kind;
 use super::directory::{Change, Name};
+use engine::spares::room_for;
 use engine::split_map::SplitMap;
 use foldhash::fast::FixedState;
 use runtime::net::ConnId;
@@ -57,7 +58,13 @@ impl Subscriptions {
         };
         let (was_subscribed, was_last) = match clients {
             Clients::One(only) => (*only == conn, *only == conn),
-            Clients::Several(all) => (all.remove(&conn), all.is_empty()),
+            Clients::Several(all) => {
+                let was_subscribed = all.remove(&conn);
+                if all.capacity() > 4 * room_for(all.len()) {
+                    all.shrink_to(room_for(all.len()));
+                }
+                (was_subscribed, all.is_empty())
+            }
         };
         debug_assert!(was_subscribed, "both views of the subscriptions agree");
         if was_last {
