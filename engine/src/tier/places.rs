@@ -85,11 +85,19 @@ impl Drop for StoredPiece {
     }
 }
 
+/// The pieces that keep copies of their records in one segment.
+#[derive(Default)]
+struct Copies {
+    ids: Vec<u64>,
+    /// Includes the copies of pieces that were dropped meanwhile.
+    bytes: usize,
+}
+
 /// The long items of a file that are pieces, by their ids.
 pub(super) struct Places {
     all: BTreeMap<u64, Arc<Place>>,
     /// The pieces in each segment that is not written yet.
-    unwritten: BTreeMap<SegmentId, Vec<u64>>,
+    unwritten: BTreeMap<SegmentId, Copies>,
     dropped: (mpsc::Sender<u64>, mpsc::Receiver<u64>),
 }
 
@@ -124,18 +132,22 @@ impl Places {
 
     pub(super) fn set(&mut self, id: u64, fragments: Vec<Fragment>) {
         for fragment in fragments.iter().filter(|it| it.unwritten.is_some()) {
-            self.unwritten
-                .entry(locate(fragment.extent).0)
-                .or_default()
-                .push(id);
+            let copies = self.unwritten.entry(locate(fragment.extent).0).or_default();
+            copies.ids.push(id);
+            copies.bytes += bytes_of(fragment.extent);
         }
         *self.all[&id].fragments() = fragments;
     }
 
+    /// Bytes of the copies of records that are not in the file yet.
+    pub(super) fn copy_bytes(&self) -> usize {
+        self.unwritten.values().map(|copies| copies.bytes).sum()
+    }
+
     /// Frees the copies of the records in a segment.
     pub(super) fn written(&mut self, segment: SegmentId) {
-        let ids = self.unwritten.remove(&segment).unwrap_or_default();
-        for place in ids.iter().filter_map(|id| self.all.get(id)) {
+        let copies = self.unwritten.remove(&segment).unwrap_or_default();
+        for place in copies.ids.iter().filter_map(|id| self.all.get(id)) {
             for fragment in place.fragments().iter_mut() {
                 fragment
                     .unwritten

@@ -106,11 +106,6 @@ fn long_item(partition: Partition, id: u64) -> Extent {
     }
 }
 
-/// True for the extent of a long item.
-pub(crate) fn is_long(extent: Extent) -> bool {
-    extent.units == 0
-}
-
 impl Store {
     pub(crate) fn new(partitioning: Partitioning) -> Store {
         Store {
@@ -318,7 +313,7 @@ impl Store {
 
     /// Adds a reference to an item.
     pub(crate) fn retain(&mut self, extent: Extent) {
-        match is_long(extent) {
+        match extent.is_long() {
             true => self.long_mut(extent).references += 1,
             false => self.segments.retain(extent),
         }
@@ -360,7 +355,7 @@ impl Store {
 
     /// Ends a reference to an item.
     pub(crate) fn release(&mut self, extent: Extent) {
-        if !is_long(extent) {
+        if !extent.is_long() {
             return self.segments.release(extent);
         }
         let item = self.long_mut(extent);
@@ -390,7 +385,7 @@ impl Store {
     pub(super) fn source(&self, extent: Extent) -> Source {
         match self.incoming_at(extent) {
             Some(incoming) => Source::Memory(incoming.bytes.clone()),
-            None if is_long(extent) => Source::Records(self.fragments(extent).clone()),
+            None if extent.is_long() => Source::Records(self.fragments(extent).clone()),
             None => Source::Records([extent].into()),
         }
     }
@@ -399,7 +394,7 @@ impl Store {
     pub(crate) fn size_of(&self, extent: Extent) -> usize {
         match self.incoming_at(extent) {
             Some(incoming) => incoming.memory,
-            None if is_long(extent) => self.fragments(extent).iter().copied().map(bytes_of).sum(),
+            None if extent.is_long() => self.fragments(extent).iter().copied().map(bytes_of).sum(),
             None => bytes_of(extent),
         }
     }
@@ -492,6 +487,15 @@ impl Store {
     pub(crate) fn backlog(&self) -> usize {
         (self.unwritten.len() + self.spare.len()) * SEGMENT
             + self.incoming.as_ref().map_or(0, |it| it.memory)
+    }
+
+    /// Bytes of the open segments, and of the copies of pieces that are not in the files yet. They stay while the disk is idle.
+    pub(crate) fn buffer_bytes(&self) -> usize {
+        let files = self.contents.values().iter().flatten();
+        let open = |contents: &Contents| contents.open.as_ref().map_or(0, |_| SEGMENT);
+        files
+            .map(|contents| open(contents) + contents.places.copy_bytes())
+            .sum()
     }
 
     /// True if a segment could not be written, or not within `timeout` milliseconds.

@@ -217,9 +217,11 @@ fn core_gauges(core: &ServerCore, clients: ClientCounts) -> Gauges {
 }
 
 fn spare_bytes(context: &CoreContext) -> usize {
+    let shard = context.engine.shard_ref();
     context.engine.spare_bytes()
         + context.outgoing.buffers.bytes()
-        + context.engine.shard_ref().compressor_bytes()
+        + shard.compressor_bytes()
+        + shard.tier.as_ref().map_or(0, |tier| tier.buffer_bytes())
 }
 
 /// A subcommand that is hidden from command lists is counted for its container command.

@@ -17,6 +17,8 @@ const ADDRESS_BITS: u32 = 40;
 const UNIT_BITS: u32 = 11;
 const PARTITION_BITS: u32 = 12;
 const HAS_ALARM: u64 = 1 << 63;
+/// Approximate memory of a long item's place in the tier's table, in bytes.
+const LONG_ITEM_BYTES: usize = 128;
 const _: () = assert!(
     Type::ALL.len() * Encoding::ALL.len() <= 256,
     "they share a byte"
@@ -31,6 +33,13 @@ pub struct Extent {
     pub address: u64,
     /// Its size, below 2^11 for a value.
     pub units: u16,
+}
+
+impl Extent {
+    /// True for a long item. It has no size here, as the tier keeps a table of its fragments.
+    pub fn is_long(self) -> bool {
+        self.units == 0
+    }
 }
 
 /// The facts about a value that stay in memory when it becomes cold.
@@ -108,6 +117,15 @@ impl Cold {
 
     pub(super) fn outline(&self) -> Outline {
         self.outline
+    }
+
+    /// Memory in bytes that the tier keeps for this value.
+    pub(super) fn allocated(&self) -> usize {
+        if self.extent.is_long() {
+            LONG_ITEM_BYTES
+        } else {
+            0
+        }
     }
 
     /// True for a hash of which fields may have expired at `now`.

@@ -359,12 +359,12 @@ impl<'a> Entry<'a> {
     #[inline]
     pub(super) fn own_bytes(&self) -> usize {
         let header = self.header();
-        let boxed = if header.kind().is_boxed() {
-            self.boxed_bytes()
+        let outside = if header.kind().has_outside_bytes() {
+            self.outside_bytes()
         } else {
             0
         };
-        block_size(header, self.len()) + boxed
+        block_size(header, self.len()) + outside
     }
 
     /// Length of the value, if it is a string whose length is in the header.
@@ -374,11 +374,17 @@ impl<'a> Entry<'a> {
     }
 
     #[inline]
-    fn boxed_bytes(&self) -> usize {
+    fn outside_bytes(&self) -> usize {
         match self.long_string() {
             Some(string) => size_of::<LongString>() + string.allocated(),
+            None if self.is_cold() => self.bytes_in_tier(),
             None => self.value().collection_bytes(),
         }
+    }
+
+    #[cold]
+    fn bytes_in_tier(&self) -> usize {
+        Cold::read(self.cold_bytes()).allocated()
     }
 
     /// Prefetches the memory that freeing the entry writes to, and the start of its block, which the next new entry will take.

@@ -12,7 +12,6 @@ use crate::order::core::Core;
 use crate::order::lock_table::LockKey;
 use crate::order::participant::Participant;
 use crate::resp::args::Args;
-use crate::tier::store::is_long;
 
 /// Answer of a script that is to be submitted again. The number of its shard follows, in 2 bytes.
 pub(in crate::order) const READ_FIRST: u8 = b'?';
@@ -104,7 +103,7 @@ impl Participant {
                 .get(Key::new(key, self.shard.seed()))
                 .and_then(|entry| entry.cold());
             values.extend(
-                cold.filter(|cold| !is_long(cold.extent))
+                cold.filter(|cold| !cold.extent.is_long())
                     .map(|cold| (key.into(), Lack::Value(cold.extent))),
             );
         }

@@ -192,6 +192,7 @@ impl Tier {
             .end_late(self.store.clock, self.policy.timeout);
         self.reads.release_unused();
         self.store.tend();
+        self.hand.item = Vec::new();
         self.review_pacing();
         self.inherited.retain(|account| account.load(Relaxed) > 0);
         self.fetches
@@ -246,6 +247,11 @@ impl Tier {
     /// Bytes on their way to and from the disk.
     pub fn queued_bytes(&self) -> u64 {
         self.backlog() + (self.reads.bytes_in_flight() + self.sweeps.unsaved_bytes()) as u64
+    }
+
+    /// Bytes of the buffers in which values are encoded and collected for the next writes.
+    pub fn buffer_bytes(&self) -> usize {
+        self.store.buffer_bytes() + self.hand.item.capacity()
     }
 
     /// Bytes of memory that become free when the disk has caught up.

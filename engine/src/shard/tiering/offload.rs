@@ -47,8 +47,8 @@ pub(super) struct Hand {
     /// True if a value has left since `tier-always` last forced a write. Compaction alone forces none, or it would never end.
     pub(super) has_moved: bool,
     open_series: OpenSeries,
-    /// Kept for its memory.
-    item: Vec<u8>,
+    /// The encoding of the last value that left. Its buffer is reused until [`Tier::tend`].
+    pub(super) item: Vec<u8>,
 }
 
 impl Hand {

@@ -16,7 +16,7 @@ use crate::tier::piece_reads::PieceId;
 use crate::tier::reads::Purpose;
 use crate::tier::record::{Item, Record};
 use crate::tier::segments::locate;
-use crate::tier::store::{MOST_UNWRITTEN, is_long};
+use crate::tier::store::MOST_UNWRITTEN;
 use crate::tier::{SEGMENT, SegmentId};
 
 /// Number of segments that are compacted at the same time.
@@ -108,7 +108,7 @@ impl Tier {
     /// Keeps an item whose value was offloaded before the snapshot had saved it. The scan begins after the last such value.
     pub(super) fn add_to_scan(&mut self, extent: Extent) {
         match &mut self.sweeps.scan {
-            Some(scan) if is_long(extent) => {
+            Some(scan) if extent.is_long() => {
                 self.store.retain_for_scan(extent);
                 scan.long.push_back(extent);
             }

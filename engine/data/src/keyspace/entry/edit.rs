@@ -292,7 +292,7 @@ impl<'a> EntryMut<'a> {
         let (header, at) = (entry.header(), entry.value_at());
         let (old, new) = (entry.len(), at + body.len());
         let fits = header.has_expiry() == expiry.is_some()
-            && !header.kind().is_boxed()
+            && !header.kind().has_outside_bytes()
             && !entry.is_compressed()
             && (new == old || block_size(header, new) == block_size(header, old));
         if !fits {
@@ -313,8 +313,8 @@ impl<'a> EntryMut<'a> {
             self.writer(at).body(body);
         }
         debug_assert_eq!(self.entry().len(), new, "it is read as it was written");
-        match self.entry().header().kind().is_boxed() {
-            true => self.entry().boxed_bytes() as isize,
+        match self.entry().header().kind().has_outside_bytes() {
+            true => self.entry().outside_bytes() as isize,
             false => 0,
         }
     }

@@ -51,6 +51,12 @@ macro_rules! kinds {
                     Kind::HeapRaw $(| Kind::$variant)* => true,
                 }
             }
+
+            /// True if memory outside of the entry's block may count for it.
+            #[inline]
+            pub(super) fn has_outside_bytes(self) -> bool {
+                self.is_boxed() || self == Kind::Cold
+            }
         }
 
         impl<'a> Body<'a> {
