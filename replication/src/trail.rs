@@ -90,6 +90,11 @@ impl Trail {
         self.filed
     }
 
+    /// Memory in bytes.
+    pub(crate) fn allocated(&self) -> usize {
+        self.stretches.capacity() * size_of::<(Arc<Path>, Stretch)>()
+    }
+
     /// Records that bytes from `start` on will be written to a file. Returns the current trail.
     pub(crate) fn expect(&mut self, start: ReplicationOffset) -> TrailNumber {
         self.filed.get_or_insert(start);
@@ -112,8 +117,6 @@ impl Trail {
             self.lengthen(file, stretch);
         }
         self.filed = Some(passage.end);
-        let excess = self.stretches.len().saturating_sub(MOST);
-        self.stretches.drain(..excess);
     }
 
     fn lengthen(&mut self, file: &Arc<Path>, next: Stretch) {
@@ -124,6 +127,10 @@ impl Trail {
         {
             last.len += next.len;
         } else {
+            // The oldest goes first, or the queue would double its room.
+            if self.stretches.len() == MOST {
+                self.stretches.pop_front();
+            }
             self.stretches.push_back((file.clone(), next));
         }
     }
@@ -247,6 +254,16 @@ mod tests {
             });
             Some((bytes.collect(), end.0 as usize))
         }
+    }
+
+    #[test]
+    fn a_full_trail_forgets_its_start_and_does_not_grow() {
+        let mut log = Log::default();
+        log.begin();
+        log.write(&b"a.".repeat(MOST + 1));
+        assert_eq!(log.trail.allocated(), 5 << 19);
+        assert_eq!(log.read(0, 1), None);
+        assert_eq!(log.read(2, 3), Some((b"a".to_vec(), 3)));
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! Invariant: no token is given twice, not even after a restart. So a forgotten token fails a comparison, and never passes one.
 //! Keys are known by a hash of 64 bits. If two had the same, a change of either would end the token of both.
 
-use std::collections::HashMap;
+use hashbrown::HashMap;
 
 use crate::time::UnixMillis;
 use std::hash::BuildHasher;
@@ -69,7 +69,8 @@ impl Tokens {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let places = |tokens: &Generation| tokens.capacity() * 8 / 7;
+        // `capacity` would fall with removals, although the table stays.
+        let places = |tokens: &Generation| tokens.allocation_size() / PLACE;
         self.generations.iter().map(places).sum::<usize>() * PLACE
     }
 
@@ -88,6 +89,17 @@ impl Tokens {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tables_count_in_full_after_removals() {
+        let mut tokens = Tokens::default();
+        let keys = Vec::from_iter((1..GENERATIONS * GENERATION).map(usize::to_le_bytes));
+        keys.iter()
+            .for_each(|key| tokens.set(key, Token::default()));
+        let before = tokens.bytes();
+        keys.iter().for_each(|key| tokens.remove(key));
+        assert_eq!(tokens.bytes(), before);
+    }
 
     #[test]
     fn only_recent_tokens_are_kept() {

@@ -131,6 +131,11 @@ impl Primary {
         self.backlog.as_ref()
     }
 
+    /// Memory of the index of the stream in log files, in bytes.
+    pub fn trail_bytes(&self) -> usize {
+        self.trail.allocated()
+    }
+
     /// Starts a backlog of `limit` bytes at `start`.
     pub fn open_backlog(&mut self, start: ReplicationOffset, limit: u64) {
         self.backlog = Some(Backlog::new(start, limit));

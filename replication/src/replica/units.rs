@@ -8,6 +8,7 @@
 use engine::command::args::{Args, OwnedArgs};
 use engine::resp::request::Span;
 use engine::shard::DbIndex;
+use engine::table::size_class::buffer_bytes;
 use persistence::aof::units::{Damage, Item, Kind, Role, UnitReader};
 
 use crate::members::Notice;
@@ -77,8 +78,8 @@ impl Units {
 
     /// Approximate memory in bytes. The commands of an unfinished transaction are there twice: as input, and in the queue.
     pub fn allocated(&self) -> usize {
-        let queued = self.at - self.start + self.queue.capacity() * size_of::<Queued>();
-        self.input.capacity() + self.spans.capacity() * size_of::<Span>() + queued
+        let queued = self.at - self.start + buffer_bytes(&self.queue);
+        buffer_bytes(&self.input) + buffer_bytes(&self.spans) + queued
     }
 
     /// Appends received bytes.

@@ -111,6 +111,7 @@ impl Moment {
             0 => 0,
             limit => limit.max(settings.replication.backlog_size),
         };
+        let trail = process.replication.primary().trail_bytes() as u64;
         let budget = |name, used, limit| Budget { name, used, limit };
         vec![
             budget("input", gauges.input_bytes, Buffer::Input.budget(settings)),
@@ -121,7 +122,7 @@ impl Moment {
             budget("compression", process.dictionaries.figures().bytes as u64, compression::MOST_BYTES as u64),
             budget("forwarding", gauges.link_bytes, gauges.links.max(1) * cluster::forwarding::MAX_LINK_BYTES as u64),
             budget("aof", pressure.waiting(), pressure.ceiling()),
-            budget("replication", stream + gauges.unapplied_bytes, stream_limit),
+            budget("replication", stream + trail + gauges.unapplied_bytes, stream_limit),
             budget("snapshot", process.storage.saves.memory().total(), settings.snapshot.snapshot_memory_limit.of(maxmemory)),
             budget("loading", process.storage.loading.memory() as u64, process.storage.loading.budget() as u64),
             budget("slot_moves", gauges.move_bytes, replica_limit),

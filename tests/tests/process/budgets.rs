@@ -202,10 +202,13 @@ fn the_stream_that_a_replica_has_yet_to_apply_is_in_its_budget() {
     let (_server, mut replica) = start(2, "");
     follow(&mut replica, primary.address());
     assert!(ask(&mut replica, "CLIENT PAUSE 600000 WRITE").is_ok());
-    for _ in 0..400 {
+    for _ in 0..1600 {
         settle(writer.queue_words(&["SET", "key", &"v".repeat(64 << 10)]));
     }
     until("the stream waits", || budget(&mut replica) >= WAITING);
+    // The rest of the 100 MiB stays on the primary. The backlog takes 1 MiB.
+    let used = budget(&mut replica);
+    assert!(used <= (48 + 1) << 20, "{used}");
     assert!(ask(&mut replica, "CLIENT UNPAUSE").is_ok());
     until("the buffers are freed", || {
         budget(&mut replica) < WAITING / 2
@@ -305,6 +308,80 @@ fn a_subscription_takes_little_memory_and_counts_for_its_client() {
     let used = count(&mut client, "memory", "used_memory") - before;
     assert!(used < 280 * CHANNELS + BUFFERS, "{used}");
     assert!(count(&mut client, "memory", "mem_clients_normal") > used - BUFFERS);
+}
+
+/// Bytes that the server has allocated, and that no field of INFO names.
+fn unnamed_bytes(client: &mut Client) -> i64 {
+    let text = ask(client, "INFO memory");
+    let Reply::Bulk(Some(text)) = text else {
+        panic!("INFO gives a text: {text}")
+    };
+    let text = String::from_utf8_lossy(&text);
+    let parts = "used_memory_data used_memory_startup mem_clients_normal mem_core_buffers mem_databases mem_allocator_caches";
+    let fields = text.lines().filter_map(|line| line.split_once(':'));
+    let signed = fields.map(|(name, value)| {
+        let is_budget = name.starts_with("mem_budget_") && !name.ends_with("_limit");
+        let bytes: i64 = value.parse().unwrap_or(0);
+        match name {
+            "allocator_allocated" => bytes,
+            _ if is_budget || parts.split(' ').any(|part| part == name) => -bytes,
+            _ => 0,
+        }
+    });
+    signed.sum()
+}
+
+/// Checks that `work` leaves less than a MiB that INFO does not name.
+fn assert_named(client: &mut Client, work: impl FnOnce(&mut Client)) {
+    let before = unnamed_bytes(client);
+    work(client);
+    until("INFO names the new memory", || {
+        unnamed_bytes(client) - before < 1 << 20
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn ended_subscriptions_leave_no_memory() {
+    let (_server, mut client) = start(1, "");
+    assert_named(&mut client, |client| {
+        for command in ["SUBSCRIBE", "UNSUBSCRIBE"] {
+            for channel in 0..50_000 {
+                client.queue_words(&[command, &channel.to_string()]);
+                if channel % 200 == 199 {
+                    settle(client);
+                }
+            }
+        }
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn the_buffers_of_a_tier_are_named() {
+    let (_server, mut client) = start(16, "--serving-cores 16 --tier-dir .");
+    assert_named(&mut client, |client| {
+        for key in 0..300 {
+            settle(client.queue_words(&["SET", &key.to_string(), &"v".repeat(200_000)]));
+        }
+        assert!(count(client, "tiering", "tier_keys") > 100);
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn the_places_of_long_cold_values_count_as_data() {
+    const KEYS: u64 = 20_000;
+    let (_server, mut client) = start(1, "--tier-dir .");
+    assert_named(&mut client, |client| {
+        for key in 0..KEYS {
+            client.queue_words(&["SETRANGE", &key.to_string(), "17000", "v"]);
+            if key % 50 == 49 {
+                settle(client);
+            }
+        }
+        assert!(count(client, "tiering", "tier_keys") > KEYS / 2);
+    });
 }
 
 #[test]
