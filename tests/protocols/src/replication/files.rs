@@ -21,10 +21,10 @@ pub(super) struct Files {
 }
 
 impl Files {
-    /// Files of a server at its start. Half of the servers write a log.
+    /// Files of a server at its start. Three of four servers write a log.
     pub(super) fn new(around: &mut Around) -> Self {
         let mut files = Files::default();
-        if around.chance(50) {
+        if around.chance(75) {
             files.begin();
         }
         files

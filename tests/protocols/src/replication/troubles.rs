@@ -84,6 +84,12 @@ impl World {
         self.around.dice.below(SERVERS as u64) as usize
     }
 
+    /// The server that this one follows, or itself if it is a primary.
+    fn primary_of(&self, number: usize) -> usize {
+        let following = self.servers[number].following.as_ref();
+        following.map_or(number, |following| following.target)
+    }
+
     /// Runs a random event.
     pub(super) fn step(&mut self) {
         let event = self.mix.event(&mut self.around.dice);
@@ -96,7 +102,7 @@ impl World {
             Event::Cut => self.cut_some(),
             Event::LongTime => self.around.now.0 += 3000,
             Event::Follow => self.follow_some(number),
-            Event::FailOver => self.fail_over(number),
+            Event::FailOver => self.fail_over(self.primary_of(number)),
             _ if !self.is_awake(number) => {}
             Event::Write => self.write(number),
             Event::Keep => self.servers[number].keep(few, &mut self.around),

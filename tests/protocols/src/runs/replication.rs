@@ -10,9 +10,6 @@ use crate::seeds;
 
 /// Default number of seeds for each test.
 const SEEDS: u64 = 3000;
-/// Least number of each usual event in these runs, and of each rare one. Both are far enough below the mean for any range of seeds.
-const MIN_USUAL: usize = 600;
-const MIN_RARE: usize = 100;
 /// Number of seeds within which an injected fault must be detected.
 const ENOUGH: u64 = 3000;
 
@@ -34,15 +31,15 @@ fn all_servers_reach_the_same_history() {
         figures.crashes,
     ];
     assert!(
-        counts.iter().all(|count| *count > MIN_USUAL),
+        counts.iter().all(|count| *count as u64 > SEEDS / 4),
         "some events are too rare: {figures:?}"
     );
     assert!(
-        figures.handed_over > MIN_RARE,
+        figures.handed_over as u64 > SEEDS / 20,
         "too few planned failovers: {figures:?}"
     );
     assert!(
-        figures.from_files > MIN_RARE,
+        figures.from_files as u64 > SEEDS / 20,
         "too few replicas are sent files: {figures:?}"
     );
 }
@@ -51,7 +48,7 @@ fn all_servers_reach_the_same_history() {
 fn every_injected_fault_is_detected() {
     let known = [
         (Fault::DismissedLate, 270),
-        (Fault::AsksWhileLoading, 378),
+        (Fault::AsksWhileLoading, 445),
         (Fault::AnswerGivenOnce, 425),
         (Fault::HandedOverEarly, 170),
     ];
