@@ -149,6 +149,18 @@ impl HandDriven {
         self.take_text(client)
     }
 
+    /// Asks for a section of INFO, and returns the number in one of its fields.
+    ///
+    /// # Panics
+    /// If the section has no such number.
+    pub fn count(&mut self, client: ClientId, section: &str, name: &str) -> u64 {
+        let info = self.ask(client, &format!("INFO {section}"));
+        let mut fields = info.lines().filter_map(|line| line.split_once(':'));
+        let value = fields.find_map(|(other, value)| (other == name).then_some(value));
+        let number = value.and_then(|value| value.parse().ok());
+        number.unwrap_or_else(|| panic!("INFO {section} has no number {name}"))
+    }
+
     /// Advances all clocks, and lets each core do the work that is due.
     ///
     /// # Panics

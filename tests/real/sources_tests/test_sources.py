@@ -100,7 +100,7 @@ class Harm(ImportTest):
         self.assertEqual(text.count("read without being measured"), 1, text)
 
     def test_a_source_that_lacks_eval_ro_is_measured(self) -> None:
-        """As Redis 6 does."""
+        """Redis 6 has no EVAL_RO. A newer Redis stands in for it, with that command removed."""
         creation = "for i = 1, 600 do redis.call('RPUSH', 'large', i == 300 and string.rep(long, 60) or i) end"
         source = self.nearly_full_cache(creation, "--rename-command", "EVAL_RO", "")
         text = self.assert_harmless(source, 3, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")

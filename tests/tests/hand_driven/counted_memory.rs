@@ -1,17 +1,20 @@
-//! What counts for `maxmemory` is what the values of each type take from the allocator, whether they are tiny or not.
+//! Values of each type and size count for `maxmemory` with about as many bytes as they take from the allocator.
 
 use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven};
 
+/// Number of elements that are added at a time.
 const ELEMENTS: usize = 600;
 /// Elements in each key. The last size leaves vectors that double their room with little more than half in use.
 const SIZES: [usize; 4] = [1, 4, 30, ELEMENTS];
 /// The database's own memory, which goes with its last key.
 const DATABASE_BYTES: u64 = 12 << 10;
+/// Least size of the data in a comparison, so that the allowance for the database can't hide an error.
+const MIN_BYTES: u64 = 10 * DATABASE_BYTES;
 
 /// Commands that add an element to the key `@`. `#` is its number.
 const WRITES: &[&[&str]] = &[
-    &["SET @ text:# EX 9000"],
+    &["SET @:# text:# EX 9000"],
     &["APPEND @ text:#"],
     &["HSET @ # text"],
     &["HSETEX @ EX 9000 FIELDS 1 # text"],
@@ -55,16 +58,9 @@ const WRITES: &[&[&str]] = &[
     &["TDIGEST.CREATE @:# COMPRESSION 20", "TDIGEST.ADD @:# #"],
 ];
 
-fn figure(server: &mut HandDriven, client: ClientId, name: &str) -> u64 {
-    let info = server.ask(client, "INFO memory");
-    let mut fields = info.lines().filter_map(|line| line.split_once(':'));
-    let (_, value) = fields.find(|(other, _)| *other == name).unwrap();
-    value.parse().unwrap()
-}
-
-fn fill(server: &mut HandDriven, client: ClientId, commands: &[&str], size: usize) {
+fn fill(server: &mut HandDriven, client: ClientId, commands: &[&str], size: usize, first: usize) {
     let lines = commands.join("\r\n") + "\r\n";
-    for number in 0..ELEMENTS {
+    for number in first..first + ELEMENTS {
         let lines = lines.replace('@', &format!("key:{}", number / size));
         server.send(client, lines.replace('#', &number.to_string()).as_bytes());
     }
@@ -87,11 +83,19 @@ fn values_take_at_most_an_eighth_more_than_they_count_and_at_least_half() {
     let mut wrong = Vec::new();
     for commands in WRITES {
         for size in SIZES {
-            fill(&mut server, client, commands, size);
-            let counted = figure(&mut server, client, "used_memory_data");
-            let full = figure(&mut server, client, "used_memory");
+            let (mut counted, mut written) = (0, 0);
+            while counted < MIN_BYTES {
+                assert!(
+                    written < 1000 * ELEMENTS,
+                    "{commands:?} count {counted} bytes"
+                );
+                fill(&mut server, client, commands, size, written);
+                written += ELEMENTS;
+                counted = server.count(client, "memory", "used_memory_data");
+            }
+            let full = server.count(client, "memory", "used_memory");
             assert_eq!(server.ask(client, "FLUSHALL SYNC"), "+OK\r\n");
-            let freed = full.saturating_sub(figure(&mut server, client, "used_memory"));
+            let freed = full.saturating_sub(server.count(client, "memory", "used_memory"));
             let is_too_large = freed > counted + counted / 8 + DATABASE_BYTES;
             if is_too_large || freed + DATABASE_BYTES < counted / 2 {
                 wrong.push(format!("{commands:?} x {size}: {freed} for {counted}"));

@@ -32,13 +32,7 @@ fn pipeline(write: &str, keys: usize) -> String {
 }
 
 fn data_bytes(server: &mut HandDriven, client: ClientId) -> u64 {
-    let info = server.ask(client, "INFO memory");
-    let bytes = info
-        .lines()
-        .find_map(|line| line.strip_prefix("used_memory_data:"));
-    bytes
-        .and_then(|bytes| bytes.parse().ok())
-        .expect("INFO has the field")
+    server.count(client, "memory", "used_memory_data")
 }
 
 /// Runs a pipeline into the limit, and returns the size of the data. With `is_stalled`, its first commands wait for the locks

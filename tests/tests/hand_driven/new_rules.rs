@@ -8,11 +8,7 @@ use engine::effect::stream::encode;
 const RULES: usize = 300;
 
 fn messages(server: &mut HandDriven, client: ClientId) -> usize {
-    let info = server.ask(client, "INFO stats");
-    let count = info
-        .lines()
-        .find_map(|line| line.strip_prefix("total_core_messages:"));
-    count.unwrap().parse().unwrap()
+    server.count(client, "stats", "total_core_messages") as usize
 }
 
 fn for_each_rule(server: &mut HandDriven, client: ClientId, line: &str) -> String {

@@ -14,6 +14,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use darter_tests::real::crowd::number;
 use darter_tests::real::{Client, Reply, Server};
 use engine::random::Random;
 
@@ -27,14 +28,6 @@ const FLOOD: u64 = 96 * MIB;
 
 /// Runs one test at a time, because all of them measure.
 static ALONE: Mutex<()> = Mutex::new(());
-
-fn number(name: &str, otherwise: u64) -> u64 {
-    std::env::var(name).map_or(otherwise, |value| {
-        value
-            .parse()
-            .unwrap_or_else(|_| panic!("{name} is not a number"))
-    })
-}
 
 /// Runs `test` with a server, which must work afterwards.
 fn against(test: impl FnOnce(&Server, &mut Client)) {

@@ -3,7 +3,8 @@
 //!
 //! `MOVING_ROUNDS` sets the number of snapshots beside random commands, and `FUZZ_SEED` their seed.
 
-use darter_tests::real::crowd::{ask, connect};
+use darter_tests::real::crowd::{self, ask, connect};
+use darter_tests::real::filling::settle;
 use darter_tests::real::replicas::{count, until};
 use darter_tests::real::{Client, Reply, Server};
 use engine::random::Random;
@@ -22,11 +23,6 @@ const KINDS: [(&str, &str); 8] = [
 
 /// With so many elements, a value has more chunks than may be on their way to the writer.
 const ELEMENTS: u64 = 20_000;
-
-fn number_from(variable: &str, default: u64) -> u64 {
-    let text = std::env::var(variable).ok();
-    text.and_then(|text| text.parse().ok()).unwrap_or(default)
-}
 
 fn start(cores: u16, more: &[&str]) -> Server {
     let serving = cores.to_string();
@@ -51,14 +47,9 @@ fn fill(client: &mut Client, kind: usize, key: &str) {
         assert!(ask(client, &format!("JSON.SET {key} $ []")).is_ok());
     }
     for number in 0..ELEMENTS {
-        let line = addition(kind, key, number);
-        client.queue(&line);
+        client.queue(&addition(kind, key, number));
         if number % 1000 == 999 {
-            let replies = client.flush().expect("the server answers");
-            let error = replies
-                .iter()
-                .find(|reply| matches!(reply, Reply::Error(_)));
-            assert_eq!(error, None, "{line}");
+            settle(client);
         }
     }
 }
@@ -189,10 +180,14 @@ fn filled(cores: u16, options: &[&str]) -> (Server, Client) {
 #[test]
 #[ignore = "starts processes"]
 fn snapshots_end_with_the_data_of_their_cuts_while_values_keep_moving() {
-    let mut random = Random::new(number_from("FUZZ_SEED", 1));
-    for cores in [1, 4] {
+    let mut random = Random::new(crowd::number("FUZZ_SEED", 1));
+    // The last server is over its limit from the start of the moves, and evicts nothing.
+    for (cores, is_full) in [(1, false), (4, false), (16, false), (64, false), (4, true)] {
         let (_server, mut client) = filled(cores, &[]);
-        for round in 0..number_from("MOVING_ROUNDS", 6) {
+        if is_full {
+            succeed(&mut client, "CONFIG SET maxmemory 8mb");
+        }
+        for round in 0..crowd::number("MOVING_ROUNDS", 6) {
             let at_cut = ask(&mut client, "DEBUG DIGEST");
             succeed(&mut client, "BGSAVE");
             let is_cancelled = round % 3 == 1;
@@ -204,7 +199,8 @@ fn snapshots_end_with_the_data_of_their_cuts_while_values_keep_moving() {
                 (0..20).for_each(|_| disturb(&mut client, &mut random));
             }
             if !is_cancelled {
-                assert_eq!(digest_of_snapshot(&mut client), at_cut, "round {round}");
+                let case = format!("round {round} on {cores} cores");
+                assert_eq!(digest_of_snapshot(&mut client), at_cut, "{case}");
             }
         }
     }
@@ -264,7 +260,7 @@ fn values_that_pass_through_a_database_do_not_all_begin() {
 #[test]
 #[ignore = "starts processes"]
 fn a_full_sync_is_whole_while_values_keep_moving() {
-    let mut random = Random::new(number_from("FUZZ_SEED", 1));
+    let mut random = Random::new(crowd::number("FUZZ_SEED", 1));
     let (primary, mut writer) = filled(4, &["--repl-diskless-sync-delay", "0"]);
     let port = primary.address().port().to_string();
     let replica = start(2, &["--replicaof", "127.0.0.1", &port]);
