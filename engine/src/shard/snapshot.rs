@@ -30,7 +30,7 @@ impl WalkWatch {
     }
 }
 
-/// What a snapshot needs to save a value where it arrives.
+/// The state of an unfinished save. It moves with its value, so that the snapshot can continue under the new key.
 #[derive(Debug)]
 pub(crate) struct Unsaved {
     save: Save,
@@ -66,7 +66,7 @@ impl Shard {
         self.walker.is_some()
     }
 
-    /// What the running snapshot is doing.
+    /// Tells whether the running snapshot is in the middle of a long entry of any database.
     pub fn walk_progress(&self) -> Progress {
         let databases = self.databases.in_use().chain(&self.set_aside);
         let progress = databases.map(Database::walk_progress).min();

@@ -78,7 +78,7 @@ impl Save {
     }
 }
 
-/// What a snapshot is doing in a database. In a shard, the database with the least goes on.
+/// Tells whether a snapshot is in the middle of a long entry. A shard continues with the database whose variant comes first here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Progress {
     /// An entry is saved in part, and its sink has room.

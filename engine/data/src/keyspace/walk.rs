@@ -112,7 +112,7 @@ impl Pasts {
 /// The cursor after the last entry.
 const END: u64 = (Slot::COUNT as u64) << 48;
 
-/// What a walk has to save.
+/// The entries that a walk still has to save.
 enum Duty {
     /// The entries that its database had at the cut, and long values that arrive.
     Entries(Box<dyn Sink>),

@@ -113,6 +113,7 @@ enum Decision {
 /// State of a running snapshot.
 #[derive(Debug)]
 pub struct Transfer {
+    cores: u16,
     memory: Arc<SnapshotMemory>,
     /// Limit for the total of `memory` in bytes; 0 means no limit.
     most_memory: u64,
@@ -136,9 +137,10 @@ pub struct Transfer {
     walks: Mutex<Vec<WalkWatch>>,
     /// Number of each shard's keys that were sent to the writer thread, without the long ones.
     keys: Box<[Count]>,
-    /// The same for the long ones, which any core may finish.
+    /// Number of each shard's long keys that were sent. Any core may finish one, so counting them in `keys` would cost an atomic
+    /// addition for every key.
     long_keys: Box<[Count]>,
-    /// The same for chunks.
+    /// Number of each shard's chunks that were sent to the writer thread.
     chunks: Box<[Count]>,
     /// The only slots to save, if it is set.
     pub slots: OnceLock<SlotSet>,
@@ -151,6 +153,7 @@ pub struct Transfer {
 impl Transfer {
     pub(super) fn new(cores: u16, memory: Arc<SnapshotMemory>, most_memory: u64) -> Self {
         Transfer {
+            cores,
             memory,
             most_memory,
             buffers: AtomicI64::new(0),
@@ -383,7 +386,7 @@ struct Pipe {
     own_buffer: usize,
 }
 
-/// What a pipe carries.
+/// The kind of entries that a pipe carries.
 #[derive(Clone, Copy)]
 enum Content {
     /// The entries of a database that are not long.
@@ -423,7 +426,7 @@ impl Outlet for Pipe {
     fn may_begin(&self) -> bool {
         // The writer takes one of them at a time, and holds the chunks of all others back.
         let begun = self.transfer.begun_entries.load(Ordering::Relaxed);
-        self.transfer.has_room() && begun < self.transfer.spare.len()
+        self.transfer.has_room() && begun < usize::from(self.transfer.cores)
     }
 
     fn note_begin(&mut self) {

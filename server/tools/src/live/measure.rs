@@ -84,7 +84,7 @@ fn run(side: &mut Side, key: &Key, script: &[u8], arguments: &[&[u8]]) -> Result
     }
 }
 
-/// What is left after a refusal. Warns if that is nothing.
+/// The way to run scripts that is tried after the current one was refused. Warns if there is none.
 fn next_choice(side: &Side, key: &Key) -> Scripts {
     if matches!(side.features.scripts, Scripts::EvalRo) && answers_eval(side, key) {
         return Scripts::Eval;

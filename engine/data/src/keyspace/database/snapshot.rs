@@ -61,7 +61,7 @@ impl Database {
         }
     }
 
-    /// What the running snapshot is doing here.
+    /// Tells whether the running snapshot is in the middle of a long entry of this database.
     pub fn walk_progress(&self) -> Progress {
         let walk = self.walk.as_ref();
         walk.map_or(Progress::BetweenEntries, |walk| walk.long.progress())
