@@ -10,7 +10,6 @@ use crate::scripting::cache::Retention;
 use config::topic::replication::{JsonSource, PropagationError};
 use engine::command::args::Args;
 use engine::command::id::Known;
-use engine::command::listing::is_script;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
 use engine::order::core::{Request, Submitted};
@@ -173,13 +172,8 @@ fn replay_step(core: &mut ServerCore, step: Step) {
         }
         Step::Exec(queue) => {
             let request = request(DbIndex(0));
-            let mut commands = queue.iter().filter_map(|queued| queued.command);
-            if commands.any(is_script) {
-                core.scripting
-                    .run_under_all_locks(&mut core.context, request, queue, true, None);
-            } else {
-                core.context.engine.submit_exec(request, queue, None);
-            }
+            core.scripting
+                .submit_exec(&mut core.context, request, queue, None);
         }
         Step::JsonSource(source) => {
             core.log.replaying.json_source = source;

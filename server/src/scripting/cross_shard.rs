@@ -1,5 +1,5 @@
-//! Scripts that need several shards, and transactions with scripts. The client's core runs them while it holds locks, usually
-//! all locks of all shards.
+//! Scripts that need several shards, and transactions that are long or have scripts. The client's core runs them while it holds
+//! locks, usually all locks of all shards.
 //!
 //! ```text
 //!   locks ──> unit by unit: commands, sent to their shards ──> replies
@@ -55,6 +55,9 @@ const TURN: Duration = Duration::from_micros(50);
 const MAX_BEGUN: usize = 32;
 /// The same for the bytes of their machines. A second script always begins, as the first one may be slow.
 const MAX_BEGUN_BYTES: usize = 4 << 20;
+
+/// Most commands of a transaction that are planned and sent to their shards at once. Each takes about 700 bytes meanwhile.
+const MAX_BATCH: usize = 8192;
 
 /// A script or transaction that runs under locks.
 pub(super) struct CrossShardRun {
@@ -258,6 +261,20 @@ impl CrossShardRuns {
 }
 
 impl CoreScripts {
+    /// Runs a transaction. It takes all locks if it has to run in parts: around its scripts, or because it is long.
+    pub(crate) fn submit_exec(
+        &mut self,
+        context: &mut CoreContext,
+        request: Request,
+        units: Vec<Queued>,
+        watching: Option<Watching>,
+    ) {
+        match units.len() <= MAX_BATCH && units.iter().all(is_plain) {
+            true => context.engine.submit_exec(request, units, watching),
+            false => self.run_under_all_locks(context, request, units, true, watching),
+        }
+    }
+
     /// Runs `units` under all locks, for a transaction or a single script. A transaction runs nothing if a watched key has
     /// changed.
     pub(crate) fn run_under_all_locks(
@@ -804,13 +821,19 @@ pub(super) fn resume_scripts(core: &mut ServerCore) {
     publish_script_traces(core, None);
 }
 
-/// Takes the next units that shards run.
+/// True if this unit can be part of a batch for the shards.
+fn is_plain(unit: &Queued) -> bool {
+    !unit
+        .command
+        .is_some_and(|command| is_script(command) || is_session(command))
+}
+
+/// Takes the next batch of units that shards run.
 fn plain_units(units: &mut VecDeque<Queued>) -> Vec<Queued> {
-    let is_plain = |unit: &Queued| {
-        !unit
-            .command
-            .is_some_and(|command| is_script(command) || is_session(command))
-    };
-    let count = units.iter().take_while(|unit| is_plain(unit)).count();
+    let count = units
+        .iter()
+        .take(MAX_BATCH)
+        .take_while(|unit| is_plain(unit))
+        .count();
     units.drain(..count).collect()
 }

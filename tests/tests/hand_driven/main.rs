@@ -19,6 +19,7 @@ mod hanging_core;
 mod info;
 mod loaded_times;
 mod long_commands;
+mod long_transactions;
 mod many_waiters;
 mod memory_limit;
 mod messages;

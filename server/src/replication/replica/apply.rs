@@ -296,19 +296,8 @@ fn apply_waiting(core: &mut ServerCore, applying: &mut Applying) -> bool {
                 let tag = Tag::new(exec(), size);
                 applying.under_way.begin(tag);
                 let request = stream_request(&core.context, tag, DbIndex(0));
-                match queue
-                    .iter()
-                    .any(|queued| queued.command.is_some_and(runs_alone))
-                {
-                    true => core.scripting.run_under_all_locks(
-                        &mut core.context,
-                        request,
-                        queue,
-                        true,
-                        None,
-                    ),
-                    false => core.context.engine.submit_exec(request, queue, None),
-                }
+                core.scripting
+                    .submit_exec(&mut core.context, request, queue, None);
             }
             step if !applying.under_way.is_empty() => {
                 applying.waiting.push_front(step);
@@ -346,7 +335,7 @@ fn plan_exec(
     queue: Vec<replication::replica::Queued>,
     size: usize,
 ) -> Result<(), Refusal> {
-    let (mut data, mut alone) = (Vec::new(), Vec::new());
+    let (mut data, mut alone) = (Vec::with_capacity(queue.len()), Vec::new());
     for replication::replica::Queued { db, words } in queue {
         let (id, words) = match admit(&words.as_args(), db, &context.engine.shard_ref().limits)? {
             Admitted::Verbatim(id) => (id, words),

@@ -16,7 +16,6 @@ use crate::sessions::users::admit_queued_as;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::id::Known;
-use engine::command::listing::is_script;
 use engine::command::spec::Run;
 use engine::command::traits::Traits;
 use engine::order::core::Queued;
@@ -70,12 +69,8 @@ impl ServerCore {
                 }
             }
             let units = plan(context, &queue.commands, connection.db);
-            match units.iter().any(|unit| unit.command.is_some_and(is_script)) {
-                true => self
-                    .scripting
-                    .run_under_all_locks(context, request, units, true, watching),
-                false => context.engine.submit_exec(request, units, watching),
-            }
+            self.scripting
+                .submit_exec(context, request, units, watching);
             if is_whole {
                 return Ok(Answered::InTurn);
             }
