@@ -39,6 +39,11 @@ const WRITES: &[&[&str]] = &[
         "XREADGROUP GROUP group consumer:# STREAMS @ >",
         "XACK @ group #-1",
     ],
+    &[
+        "EVAL redis.pcall(unpack(ARGV)) 1 @ XGROUP CREATE @ group $ MKSTREAM",
+        "XADD @ MAXLEN 1 * field text",
+        "XREADGROUP GROUP group consumer CLAIM 9000000 STREAMS @ >",
+    ],
     &["ARINSERT @ text:#"],
     &["ARSET @ #00 text"],
     &["JSON.SET @ $ {} NX", "JSON.SET @ $.field# [#]"],

@@ -10,6 +10,7 @@ use super::consumer::{ConsumerNumber, Consumers};
 use super::id::StreamId;
 use super::id_map::IdMap;
 use crate::memory::Allocated;
+use crate::table::size_class::tree_bytes;
 use crate::time::UnixMillis;
 
 /// Entry that was delivered and is not acknowledged.
@@ -84,6 +85,8 @@ pub struct Group {
     consumers: Consumers,
     /// Index of the pending entries. It is built at its first use, so other groups don't pay for it.
     by_idle: OnceLock<BTreeSet<IdleRank>>,
+    /// True if `by_idle` counts in the group's memory. A read builds it, but the count may only change in a write.
+    counts_index: bool,
     /// The last turn that a pending entry got.
     turn: u32,
 }
@@ -97,8 +100,14 @@ impl Allocated for Pending {
 impl Allocated for Group {
     #[inline]
     fn allocated(&self) -> usize {
-        // A pending entry also has its ID at its consumer. The index by idle time is left out, as a read may build it.
+        let indexed = if self.counts_index {
+            self.pending.len()
+        } else {
+            0
+        };
+        // A pending entry also has its ID at its consumer.
         size_of::<Group>()
+            + tree_bytes::<IdleRank>(indexed)
             + self.name.len()
             + self.pending.allocated()
             + self.pending.len() * size_of::<StreamId>()
@@ -117,6 +126,7 @@ impl Group {
             pending: IdMap::default(),
             consumers: Consumers::default(),
             by_idle: OnceLock::new(),
+            counts_index: false,
             turn: 0,
         }
     }
@@ -255,6 +265,7 @@ impl Group {
     #[inline]
     fn reindex(&mut self, id: StreamId, old: Option<Pending>, new: Option<Pending>) {
         if let Some(index) = self.by_idle.get_mut() {
+            self.counts_index = true;
             if let Some(old) = old {
                 index.remove(&old.rank(id));
             }
@@ -274,6 +285,7 @@ impl Group {
     /// Returns the consumer that sends a request at `now`, creating it if necessary. Also returns true if it was
     /// created.
     pub fn visit(&mut self, name: &[u8], now: UnixMillis) -> (ConsumerNumber, bool) {
+        self.counts_index = self.by_idle.get().is_some();
         match self.consumers.find(name) {
             Some(number) => {
                 self.consumers.at_mut(number).seen = now;
