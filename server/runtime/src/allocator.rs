@@ -22,6 +22,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use engine::keyspace::slabs;
+use engine::table::size_class::PAGE;
 use parking_lot::Mutex;
 use tikv_jemalloc_ctl::thread::ThreadLocal;
 use tikv_jemalloc_ctl::{epoch, raw, stats, thread};
@@ -29,13 +30,6 @@ use tikv_jemalloc_sys as jemalloc;
 
 /// Alignment of plain allocations: 1 << LG_QUANTUM.
 const PLAIN_ALIGN: usize = 8;
-
-/// Bytes of jemalloc's pages, as in `.cargo/config.toml`. A wrong number would cost only memory or time.
-const PAGE: usize = if cfg!(target_arch = "aarch64") {
-    16 << 10
-} else {
-    4 << 10
-};
 
 /// Number of the arena that all threads share.
 const COMMON_ARENA: u32 = 0;
@@ -457,6 +451,7 @@ pub(super) fn use_own_arena() {
 mod tests {
     use super::*;
     use engine::keyspace::{Database, HashSeed, Key};
+    use engine::table::size_class::block_bytes;
     use engine::value::NewValue;
 
     #[test]
@@ -468,6 +463,13 @@ mod tests {
                 class,
                 "is JEMALLOC_SYS_WITH_LG_QUANTUM=3 in force?"
             );
+        }
+    }
+
+    #[test]
+    fn values_count_the_blocks_that_they_get() {
+        for size in (1..20_000).chain((20_000..3_000_000).step_by(997)) {
+            assert_eq!(block_bytes(size), block_size(size), "{size}");
         }
     }
 

@@ -111,7 +111,9 @@ impl<T: Clone> Roster<T> {
 
     /// Starts a point-in-time read of entries that take `bytes` together with all that they own.
     pub(crate) fn begin_past_read_of(&mut self, bytes: usize) {
-        self.mean_bytes = bytes / self.len().max(1);
+        // The columns also have the places of removed entries.
+        let owned = bytes.saturating_sub(self.entries.bytes() + self.ids.bytes());
+        self.mean_bytes = size_of::<Entry<T>>() + owned / self.len().max(1);
         self.begin_past_read();
     }
 

@@ -1,7 +1,14 @@
 //! Allocation sizes of tables. A size follows from the contents alone, so layouts need not store it.
 //!
 //! The classes are those of jemalloc with a quantum of 8 bytes: multiples of 8 up to 64, then four for each doubling.
-//! Rounding up to them wastes no memory under jemalloc, and contents that grow within a class stay in place.
+//! Rounding up to them wastes no memory in small blocks, and contents that grow within a class stay in place.
+
+/// Bytes of jemalloc's pages, as in `.cargo/config.toml`. A wrong number would cost only memory or time.
+pub const PAGE: usize = if cfg!(target_arch = "aarch64") {
+    16 << 10
+} else {
+    4 << 10
+};
 
 /// Returns the size to allocate for `bytes` bytes of content.
 #[inline]
@@ -15,10 +22,19 @@ pub const fn size_class(bytes: usize) -> usize {
     class
 }
 
+/// Bytes that the allocator gives for a request of `bytes`. It rounds a large block up to whole pages, and not to its class.
+#[inline]
+pub const fn block_bytes(bytes: usize) -> usize {
+    match bytes <= 4 * PAGE {
+        true => size_class(bytes),
+        false => bytes.next_multiple_of(PAGE),
+    }
+}
+
 /// Bytes that the allocator has given to the buffer of a vector.
 #[inline]
 pub const fn buffer_bytes<T>(vec: &Vec<T>) -> usize {
-    size_class(vec.capacity() * size_of::<T>())
+    block_bytes(vec.capacity() * size_of::<T>())
 }
 
 /// Approximate bytes of a `BTreeMap` or `BTreeSet` with `len` entries of the type `T`. Even one entry takes a whole node.

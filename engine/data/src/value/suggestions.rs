@@ -10,7 +10,7 @@ use super::collection::Collection;
 use crate::defrag::Mover;
 use crate::ids::Roster;
 use crate::table::past::PastReads;
-use crate::table::size_class::size_class;
+use crate::table::size_class::{block_bytes, size_class};
 use completion::Completion;
 
 /// Separates the two parts of a name. It occurs in no UTF-8.
@@ -93,7 +93,7 @@ impl Suggestions {
         }: Suggestion<'_>,
     ) {
         self.remove(text);
-        self.payload_bytes += size_class(payload.len());
+        self.payload_bytes += block_bytes(payload.len());
         let id = self.roster.add(&name_of(text), (score, payload.into()));
         self.tree.insert(&self.roster, id, score, text.len());
     }
@@ -106,7 +106,7 @@ impl Suggestions {
         }
         self.tree.remove(&self.roster, &name);
         if let Some((_, (_, payload))) = self.roster.remove(&name) {
-            self.payload_bytes -= size_class(payload.len());
+            self.payload_bytes -= block_bytes(payload.len());
         }
     }
 
@@ -198,5 +198,33 @@ impl PastReads for Suggestions {
     fn end_past_read(&mut self) {
         self.past_len = None;
         self.roster.end_past_read();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_is_not_charged_for_the_places_of_removed_entries() {
+        let texts = Vec::from_iter((0..10_000).map(|number| number.to_string()));
+        let fill = |suggestions: &mut Suggestions| {
+            for text in &texts {
+                suggestions.put(Suggestion {
+                    text: text.as_bytes(),
+                    score: 1.0,
+                    payload: b"",
+                });
+            }
+        };
+        let mut suggestions = Suggestions::default();
+        fill(&mut suggestions);
+        texts[100..]
+            .iter()
+            .for_each(|text| suggestions.remove(text.as_bytes()));
+        suggestions.begin_past_read();
+        fill(&mut suggestions);
+        let (charged, whole) = (suggestions.past_bytes(), suggestions.allocated());
+        assert!((1..2 * whole).contains(&charged), "{charged} of {whole}");
     }
 }

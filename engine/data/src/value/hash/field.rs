@@ -16,7 +16,7 @@
 
 use crate::table::cell::Cell;
 use crate::table::item::Item;
-use crate::table::size_class::size_class;
+use crate::table::size_class::{block_bytes, size_class};
 use crate::time::UnixMillis;
 use std::marker::PhantomData;
 use std::mem::{self, ManuallyDrop};
@@ -365,7 +365,7 @@ unsafe impl Item for Field {
     }
 
     fn allocated(field: &FieldRef<'_>) -> usize {
-        let away = field.away().map_or(0, |(_, len)| size_class(len));
+        let away = field.away().map_or(0, |(_, len)| block_bytes(len));
         field.layout().size() + away
     }
 }

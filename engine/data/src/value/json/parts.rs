@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::packed::{self, MOST_BYTES};
 use super::{Kind, Node};
 use crate::defrag::Mover;
-use crate::table::size_class::size_class;
+use crate::table::size_class::{block_bytes, size_class};
 
 /// Maximum number of parts in a branch.
 const FANOUT: usize = if cfg!(test) { 4 } else { 32 };
@@ -67,7 +67,7 @@ impl Part {
 
     fn measure(&mut self) {
         self.memory = match &self.content {
-            Content::Run(run) => size_class(run.len()),
+            Content::Run(run) => block_bytes(run.len()),
             Content::Large(item) => {
                 size_of_val(&**item) + size_class(item.0.len()) + item.1.view().memory()
             }

@@ -7,7 +7,7 @@ use super::parts::{self, Leaf};
 use super::path::{Budget, TooCostly};
 use super::tree::Tree;
 use super::{Node, Number, packed};
-use crate::table::size_class::size_class;
+use crate::table::size_class::block_bytes;
 
 /// Type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,7 +124,7 @@ impl<'a> Json<'a> {
     /// Memory in bytes that the value takes on its own.
     pub fn memory(self) -> usize {
         match self {
-            Json::Packed(bytes) => size_class(bytes.len()),
+            Json::Packed(bytes) => block_bytes(bytes.len()),
             Json::Tree(tree) => tree.memory,
         }
     }

@@ -6,7 +6,7 @@ use crate::limits::Limits;
 use crate::memory::Allocated;
 use crate::packed::element::{Element, Wanted};
 use crate::packed::listpack::{Cursor, Listpack};
-use crate::table::size_class::size_class;
+use crate::table::size_class::block_bytes;
 use crate::value::piece::{ColdNode, Sheddable};
 
 /// Maximum size of a node in bytes if the configured limit counts elements.
@@ -171,7 +171,7 @@ impl Allocated for Node {
     fn allocated(&self) -> usize {
         match &self.body {
             Body::Packed(pack) => pack.allocated(),
-            Body::Plain(bytes) => size_class(bytes.len()),
+            Body::Plain(bytes) => block_bytes(bytes.len()),
             Body::Cold(cold) => cold.allocated(),
         }
     }

@@ -12,7 +12,7 @@ use super::StringValue;
 use super::shared::{SHARED_FROM, SharedBytes};
 use crate::defrag::Mover;
 use crate::table::past::PastReads;
-use crate::table::size_class::size_class;
+use crate::table::size_class::block_bytes;
 
 const BLOCK: usize = if cfg!(test) { 16 } else { 4 << 10 };
 /// Maximum number of blocks that one call passes to the reader.
@@ -112,8 +112,8 @@ impl LongString {
     /// Heap memory of the content in bytes.
     pub fn allocated(&self) -> usize {
         match &self.content {
-            Content::Own(bytes) => size_class(bytes.capacity()),
-            Content::Shared(bytes) => size_class(bytes.capacity()) + SharedBytes::OVERHEAD,
+            Content::Own(bytes) => block_bytes(bytes.capacity()),
+            Content::Shared(bytes) => block_bytes(bytes.capacity()) + SharedBytes::OVERHEAD,
         }
     }
 

@@ -12,7 +12,7 @@ use crate::ids::Roster;
 use crate::nearest::{Graph, Journal, Links, Space};
 use crate::table::hash::{HashSeed, hash};
 use crate::table::past::PastReads;
-use crate::table::size_class::size_class;
+use crate::table::size_class::{block_bytes, size_class};
 pub use search::Search;
 pub use vector::{Form, Quantization, Vector};
 
@@ -32,7 +32,7 @@ pub struct Element {
 
 impl Element {
     fn allocated(&self) -> usize {
-        size_class(self.vector.bytes.len()) + size_class(self.attributes.len())
+        block_bytes(self.vector.bytes.len()) + block_bytes(self.attributes.len())
     }
 }
 
@@ -266,7 +266,7 @@ impl VectorSet {
         let roster = &mut self.elements.roster;
         if let Some(element) = roster.find(name).and_then(|id| roster.get_mut(id)) {
             let former = std::mem::replace(&mut element.attributes, attributes.into());
-            self.bytes = self.bytes + size_class(attributes.len()) - size_class(former.len());
+            self.bytes = self.bytes + block_bytes(attributes.len()) - block_bytes(former.len());
             self.described = self.described + usize::from(former.is_empty())
                 - usize::from(attributes.is_empty());
         }
