@@ -70,7 +70,7 @@ pub trait Compressor: Send {
     /// Returns the compressed bytes, and the dictionary that restores the value from them.
     fn compress(&mut self, value: ValueRef<'_>) -> (&[u8], Arc<Dictionary>);
 
-    /// Frees the buffers that a long value has needed.
+    /// Frees its buffers, which have grown to the longest value.
     fn free_buffers(&mut self);
 
     /// Bytes of its buffers.
@@ -104,6 +104,12 @@ impl Compression {
     pub(super) fn is_futile(&self) -> bool {
         self.shares
             .is_some_and(|shares| shares.plain + shares.compressed < NEGLIGIBLE_SHARE)
+    }
+
+    pub(super) fn free_buffers(&mut self) {
+        if let Some(compressor) = &mut self.compressor {
+            compressor.free_buffers();
+        }
     }
 
     fn has_more_plain_than(&self, share: f64) -> bool {

@@ -51,6 +51,8 @@ impl Shard {
         self.tracking.move_readers(partition, &mut other.tracking);
         self.own_expiries
             .move_to(partition, &mut other.own_expiries);
+        // A parked core would keep them.
+        self.compression.free_buffers();
         other.forgive_overdraft();
         self.eviction.publish_dead_keys(false);
     }

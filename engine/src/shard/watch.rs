@@ -4,10 +4,10 @@
 //! watchers.
 
 use super::cas::{Token, Tokens};
-use hashbrown::{HashMap, HashSet};
 
 use crate::key::partition::{ByPartition, Partition, PartitionMask, Partitioning};
 use crate::keyspace::DbIndex;
+use crate::split_map::SplitMap;
 
 /// A connection with watches: its core at the first of them, and its number there, which is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -38,14 +38,13 @@ struct Watch {
 }
 
 type KeyName = (DbIndex, Box<[u8]>);
-type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
 /// The watches of one partition.
 #[derive(Default)]
 struct Watches {
-    by_key: Map<KeyName, Vec<Watch>>,
-    keys_of: Map<WatcherId, Vec<KeyName>>,
-    dirty: HashSet<WatcherId, foldhash::fast::RandomState>,
+    by_key: SplitMap<KeyName, Vec<Watch>>,
+    keys_of: SplitMap<WatcherId, Vec<KeyName>>,
+    dirty: SplitMap<WatcherId, ()>,
 }
 
 /// The watches of one shard.
@@ -162,8 +161,8 @@ impl WatchTable {
 impl Watches {
     fn watch(&mut self, watcher: WatcherId, db: DbIndex, key: &[u8], expired: bool) {
         let name: KeyName = (db, key.into());
-        let keys = self.keys_of.entry(watcher).or_default();
-        let watches = self.by_key.entry(name.clone()).or_default();
+        let keys = self.keys_of.get_or_insert_with(watcher, Vec::new);
+        let watches = self.by_key.get_or_insert_with(name.clone(), Vec::new);
         // A client may watch many keys, and a key may have many watchers.
         let is_known = match keys.len() < watches.len() {
             true => keys.contains(&name),
@@ -215,7 +214,7 @@ impl Watches {
                 are_dirty = false;
             } else {
                 watch.is_settled = are_dirty;
-                self.dirty.insert(watch.watcher);
+                self.dirty.get_or_insert_with(watch.watcher, || ());
             }
         }
     }
@@ -237,7 +236,7 @@ impl Watches {
                     Presence::Expired if watch.expired => {}
                     Presence::Expired if was == Presence::Missing => watch.expired = true,
                     _ => {
-                        self.dirty.insert(watch.watcher);
+                        self.dirty.get_or_insert_with(watch.watcher, || ());
                     }
                 }
             }
@@ -249,7 +248,7 @@ impl Watches {
         watcher: WatcherId,
         mut expired: impl FnMut(DbIndex, &[u8]) -> bool,
     ) -> bool {
-        if self.dirty.contains(&watcher) {
+        if self.dirty.contains_key(&watcher) {
             debug_assert!(
                 self.keys_of.contains_key(&watcher),
                 "only connections with watches are dirty"
@@ -260,8 +259,11 @@ impl Watches {
             return true;
         };
         keys.iter().all(|name| {
-            let watched_expired = self.by_key[name]
-                .iter()
+            let watched_expired = self
+                .by_key
+                .get(name)
+                .into_iter()
+                .flatten()
                 .any(|watch| watch.watcher == watcher && watch.expired);
             watched_expired || !expired(name.0, &name.1)
         })
@@ -306,10 +308,10 @@ mod tests {
             watches.watch(watcher(number), DB, b"a", number == 1);
         }
         watches.touch(DB, b"a", false);
-        watches.dirty.clear();
+        watches.dirty = SplitMap::default();
         watches.touch(DB, b"a", true);
-        assert!(!watches.dirty.contains(&watcher(0)));
-        assert!(watches.dirty.contains(&watcher(1)));
+        assert!(!watches.dirty.contains_key(&watcher(0)));
+        assert!(watches.dirty.contains_key(&watcher(1)));
     }
 
     #[test]

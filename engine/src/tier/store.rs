@@ -550,7 +550,10 @@ impl Store {
         };
         for (segment, unwritten) in self.unwritten.extract_if(is_due).collect::<Vec<_>>() {
             match self.segments.is_only_pinned(segment) {
-                true => self.segments.unpin(segment),
+                true => {
+                    self.contents_mut(segment.partition).places.written(segment);
+                    self.segments.unpin(segment);
+                }
                 false => self.write(segment, unwritten.buffer, true),
             }
         }

@@ -60,9 +60,7 @@ impl Subscriptions {
             Clients::One(only) => (*only == conn, *only == conn),
             Clients::Several(all) => {
                 let was_subscribed = all.remove(&conn);
-                if all.capacity() > 4 * room_for(all.len()) {
-                    all.shrink_to(room_for(all.len()));
-                }
+                all.shrink_to(room_for(all.len()));
                 (was_subscribed, all.is_empty())
             }
         };

@@ -331,12 +331,12 @@ fn unnamed_bytes(client: &mut Client) -> i64 {
     signed.sum()
 }
 
-/// Checks that `work` leaves less than a MiB that INFO does not name.
+/// Checks that INFO names the memory that `work` leaves, to within a MiB.
 fn assert_named(client: &mut Client, work: impl FnOnce(&mut Client)) {
     let before = unnamed_bytes(client);
     work(client);
     until("INFO names the new memory", || {
-        unnamed_bytes(client) - before < 1 << 20
+        unnamed_bytes(client).abs_diff(before) < 1 << 20
     });
 }
 
@@ -354,6 +354,71 @@ fn ended_subscriptions_leave_no_memory() {
             }
         }
     });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn ended_watches_leave_no_memory() {
+    let (_server, mut client) = start(1, "");
+    assert_named(&mut client, |client| {
+        for key in 0..100_000 {
+            client.queue_words(&["WATCH", &key.to_string()]);
+            if key % 200 == 199 {
+                settle(client);
+            }
+        }
+        assert!(ask(client, "UNWATCH").is_ok());
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn parked_cores_keep_no_buffers_for_compression() {
+    let options = "--serving-cores 16 --maxmemory-policy allkeys-lru --maxmemory-compression yes";
+    let (_server, mut client) = start(16, options);
+    let before = unnamed_bytes(&mut client);
+    let text = String::from_iter((0..8000).map(|number| format!("{number:06}")));
+    for key in 0..1500 {
+        settle(client.queue_words(&["SET", &key.to_string(), &text]));
+    }
+    let buffers = count(&mut client, "memory", "mem_core_buffers");
+    assert!(buffers > 6 << 20, "{buffers}");
+    assert!(ask(&mut client, "CONFIG SET serving-cores 1").is_ok());
+    until("the other cores are parked", || {
+        info(&mut client, "everything", "darter_active_cores") == "1"
+    });
+    // Parked cores report nothing, so their small state is not named.
+    until("their buffers are freed", || {
+        unnamed_bytes(&mut client) - before < 3 << 20
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_long_transaction_takes_little_memory_for_each_command() {
+    const COMMANDS: u64 = 100_000;
+    let (primary, mut writer) = start(4, "--serving-cores 4");
+    let (replica, mut reader) = start(4, "--serving-cores 4");
+    follow(&mut reader, primary.address());
+    let before = [&primary, &replica].map(Server::peak_resident);
+    writer.queue("MULTI");
+    for number in 0..COMMANDS {
+        writer.queue(&format!("INCR {}", number % 1000));
+        if number % 1000 == 999 {
+            settle(&mut writer);
+        }
+    }
+    let expected = Vec::from_iter((0..COMMANDS as i64).map(|number| Some(1 + number / 1000)));
+    assert!(ask(&mut writer, "EXEC").numbers() == expected);
+    until("the replica has all of it", || {
+        let ends = ask(&mut reader, "MGET 0 999").numbers();
+        assert!(ends == [None; 2] || ends == [Some(100); 2], "{ends:?}");
+        ends[0].is_some()
+    });
+    for (server, before) in [&primary, &replica].into_iter().zip(before) {
+        let each = (server.peak_resident() - before) / COMMANDS;
+        assert!(each < 600, "{each} bytes");
+    }
 }
 
 #[test]

@@ -38,6 +38,7 @@ impl Shard {
         if self.databases.filled().next().is_none() {
             // This core may be parked, and would then not keep these figures up to date.
             self.eviction.share_threshold(None);
+            own.hand.item = Vec::new();
             if own.loaded_bytes() > 0 {
                 others.inherited.push(take(&mut own.loaded));
                 others.inherited.append(&mut own.inherited);
