@@ -4,6 +4,7 @@
 use config::Settings;
 use config::topic::security::Allowed;
 use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
+use darter_tests::instructions::with_counter;
 use darter_tests::memory_tier::Health;
 use darter_tests::seeds::number;
 use engine::random::Random;
@@ -314,4 +315,26 @@ fn searches_in_copies_of_a_list_do_not_displace_each_other() {
         assert_eq!(scene.server.take_text(client).trim_end(), ":0");
     }
     assert!(scene.server.tier_figures().reads - before <= 2 * COPIES * alone);
+}
+
+#[test]
+#[ignore = "needs valgrind"]
+fn work_follows_the_cold_pieces_of_an_exec_under_locks() {
+    with_counter(
+        "work_follows_the_cold_pieces_of_an_exec_under_locks",
+        |meter| {
+            let [few, many] = [30, 300].map(|count| {
+                let mut scene = Scene::new(1, with_cold_values(Settings::default()));
+                scene.ask(&format!("RPUSH l{}", " element".repeat(3000)));
+                scene.server.pass(2000);
+                let writes =
+                    String::from_iter((0..count).map(|at| format!("LSET l {} new; ", 5 + 9 * at)));
+                scene.ask(&format!("MULTI; {writes}EVAL return 0"));
+                let before = meter();
+                assert!(scene.reads_of("EXEC") >= count / 2);
+                meter() - before
+            });
+            assert!(many < 20 * few, "from {few} to {many}");
+        },
+    );
 }

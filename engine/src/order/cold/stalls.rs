@@ -4,7 +4,7 @@
 //! - Later operations of the same holder queue behind a stalled one, and all keep their position and their time.
 //! - The coordinator awaits each operation that can stall. So no unlock or rollback arrives during a stall.
 
-use std::collections::HashSet;
+use std::collections::{HashSet, VecDeque};
 use std::ops::Range;
 
 use super::{Awaited, Lack, Needs, Waiter, keys_of};
@@ -17,7 +17,7 @@ use crate::time::UnixMillis;
 /// The waiting operations of a holder.
 #[derive(Default)]
 pub(super) struct Stall {
-    queue: Vec<(Block, OpContext, LogPosition)>,
+    queue: VecDeque<(Block, OpContext, LogPosition)>,
     /// Number of fetches that have not ended.
     pub(super) missing: usize,
     pub(super) failed: HashSet<Awaited>,
@@ -32,10 +32,9 @@ impl Participant {
 
     /// The stalled operations of a holder that is no transaction, and so has no others.
     pub(super) fn stalled_group(&self, holder: Holder) -> Option<&Block> {
-        match &self.cold.stalls.get(&holder)?.queue[..] {
-            [(block, ..)] if holder.0 >= PASSING => Some(block),
-            _ => None,
-        }
+        let queue = &self.cold.stalls.get(&holder)?.queue;
+        let (block, ..) = queue.front()?;
+        (queue.len() == 1 && holder.0 >= PASSING).then_some(block)
     }
 
     /// Queues the rest of a group, and begins the reads of all its values, and of the pieces among the
@@ -64,7 +63,7 @@ impl Participant {
                 stall.missing += 1;
             }
         }
-        stall.queue.push((
+        stall.queue.push_back((
             block,
             OpContext {
                 own: Some(holder),
@@ -103,13 +102,24 @@ impl Participant {
             return;
         }
         let mut answered = Vec::new();
-        for (mut block, turn, place) in std::mem::take(&mut stall.queue) {
+        let mut queue = std::mem::take(&mut stall.queue);
+        while let Some((mut block, turn, place)) = queue.pop_front() {
             let count = block.ops.len();
             self.as_of(place);
             self.shard.meter.start();
             // They can stall again: for further pieces, or for values that SWAPDB has brought.
             self.run_ops(&mut block, 0, count, turn);
             answered.push((turn.from, block));
+            if let Some(stall) = self.cold.stalls.get_mut(&holder)
+                && stall.missing > 0
+            {
+                // Queueing each later operation again would take quadratic time.
+                while let Some(stalled) = stall.queue.pop_back() {
+                    queue.push_front(stalled);
+                }
+                stall.queue = queue;
+                break;
+            }
         }
         let first_late = self.late.len();
         if self.cold.stalls[&holder].missing == 0
