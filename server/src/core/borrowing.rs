@@ -60,7 +60,7 @@ pub(crate) fn is_urgent(core: &ServerCore, recent: usize) -> bool {
     core.context.engine.open_transactions() + recent >= MANY_TRANSACTIONS || needs_all_locks(core)
 }
 
-/// True if a script of one of its clients holds all locks, or waits for them.
+/// True if a script or long transaction of this core holds all locks, or waits for them.
 fn needs_all_locks(core: &ServerCore) -> bool {
     core.scripting.cross_shard.need_all_locks()
 }

@@ -25,6 +25,7 @@ use crate::snapshot::flush::hold_reply_of_nested_flush;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::id::Known;
 use engine::command::listing::is_script;
+use engine::command::relation::Registration;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
@@ -58,6 +59,8 @@ const MAX_BEGUN_BYTES: usize = 4 << 20;
 
 /// Most commands of a transaction that are planned and sent to their shards at once. Each takes about 700 bytes meanwhile.
 const MAX_BATCH: usize = 8192;
+/// With a tier, only a transaction of more commands runs in batches, as all clients then wait for its reads from the disk.
+const MAX_UNBATCHED_WITH_TIER: usize = 16 * MAX_BATCH;
 
 /// A script or transaction that runs under locks.
 pub(super) struct CrossShardRun {
@@ -81,6 +84,8 @@ pub(super) struct CrossShardRun {
     budget: Option<Arc<UndoBudget>>,
     /// Set for a transaction.
     refusals: Option<ExecRefusals>,
+    /// The relations between keys that its units may create. Later commands are planned before these units, and must know them.
+    registrations: Vec<Registration>,
 }
 
 /// The kind of request that a cross-shard run executes.
@@ -118,6 +123,7 @@ impl CrossShardRun {
             records_scripts: false,
             budget: None,
             refusals: None,
+            registrations: Vec::new(),
         })
     }
 
@@ -269,7 +275,11 @@ impl CoreScripts {
         units: Vec<Queued>,
         watching: Option<Watching>,
     ) {
-        match units.len() <= MAX_BATCH && units.iter().all(is_plain) {
+        let max_len = match context.engine.shard_ref().tier {
+            Some(_) => MAX_UNBATCHED_WITH_TIER,
+            None => MAX_BATCH,
+        };
+        match units.len() <= max_len && units.iter().all(is_plain) {
             true => context.engine.submit_exec(request, units, watching),
             false => self.run_under_all_locks(context, request, units, true, watching),
         }
@@ -293,6 +303,14 @@ impl CoreScripts {
         };
         let mut run = CrossShardRun::new(request, units, purpose);
         run.refusals = is_exec.then(|| ExecRefusals::now(context, request.caller));
+        for unit in &run.units {
+            if let Some(command) = unit.command {
+                let created = context
+                    .engine
+                    .relate_early(table().row(command), &unit.args.as_args());
+                run.registrations.extend(created);
+            }
+        }
         self.cross_shard.put(exclusive, run);
     }
 

@@ -3,7 +3,7 @@
 //! The classes are those of jemalloc with a quantum of 8 bytes: multiples of 8 up to 64, then four for each doubling.
 //! Rounding up to them wastes no memory in small blocks, and contents that grow within a class stay in place.
 
-/// Bytes of jemalloc's pages, as in `.cargo/config.toml`. A wrong number would cost only memory or time.
+/// Bytes of jemalloc's pages, as in `.cargo/config.toml`. With larger pages, large blocks count a little too low, and cost some time.
 pub const PAGE: usize = if cfg!(target_arch = "aarch64") {
     16 << 10
 } else {
