@@ -23,7 +23,8 @@ impl Leader {
 
     fn item_bytes(&self) -> usize {
         self.item.as_ref().map_or(0, |item| {
-            (2 * size_of::<usize>() + item.len()).next_multiple_of(8)
+            // The allocator's size classes add up to a quarter, and an eighth on average.
+            (2 * size_of::<usize>() + item.len() + item.len() / 8).next_multiple_of(8)
         })
     }
 }

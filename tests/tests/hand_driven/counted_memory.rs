@@ -7,6 +7,8 @@ use darter_tests::hand_driven::{ClientId, HandDriven};
 const ELEMENTS: usize = 600;
 /// Elements in each key. The last size leaves vectors that double their room with little more than half in use.
 const SIZES: [usize; 4] = [1, 4, 30, ELEMENTS];
+/// Lengths that are just above a size class of the allocator. Such texts replace the word `text`, with 30 elements in each key.
+const TEXT_LENGTHS: [usize; 2] = [1300, 4200];
 /// The database's own memory, which goes with its last key.
 const DATABASE_BYTES: u64 = 12 << 10;
 /// Least size of the data in a comparison, so that the allowance for the database can't hide an error.
@@ -63,8 +65,7 @@ const WRITES: &[&[&str]] = &[
     &["TDIGEST.CREATE @:# COMPRESSION 20", "TDIGEST.ADD @:# #"],
 ];
 
-fn fill(server: &mut HandDriven, client: ClientId, commands: &[&str], size: usize, first: usize) {
-    let lines = commands.join("\r\n") + "\r\n";
+fn fill(server: &mut HandDriven, client: ClientId, lines: &str, size: usize, first: usize) {
     for number in first..first + ELEMENTS {
         let lines = lines.replace('@', &format!("key:{}", number / size));
         server.send(client, lines.replace('#', &number.to_string()).as_bytes());
@@ -72,7 +73,7 @@ fn fill(server: &mut HandDriven, client: ClientId, commands: &[&str], size: usiz
     server.settle();
     let replies = server.take_text(client);
     let error = replies.lines().find(|line| line.starts_with('-'));
-    assert_eq!(error, None, "{commands:?}");
+    assert_eq!(error, None, "{lines}");
 }
 
 #[test]
@@ -87,14 +88,24 @@ fn values_take_at_most_an_eighth_more_than_they_count_and_at_least_half() {
     }
     let mut wrong = Vec::new();
     for commands in WRITES {
-        for size in SIZES {
+        let lines = commands.join("\r\n") + "\r\n";
+        let with_text = |len| (lines.replace("text", &"x".repeat(len)), 30);
+        let long = TEXT_LENGTHS
+            .map(with_text)
+            .into_iter()
+            .filter(|_| lines.contains("text"));
+        for (lines, size) in SIZES
+            .map(|size| (lines.clone(), size))
+            .into_iter()
+            .chain(long)
+        {
             let (mut counted, mut written) = (0, 0);
             while counted < MIN_BYTES {
                 assert!(
                     written < 1000 * ELEMENTS,
                     "{commands:?} count {counted} bytes"
                 );
-                fill(&mut server, client, commands, size, written);
+                fill(&mut server, client, &lines, size, written);
                 written += ELEMENTS;
                 counted = server.count(client, "memory", "used_memory_data");
             }
@@ -103,7 +114,10 @@ fn values_take_at_most_an_eighth_more_than_they_count_and_at_least_half() {
             let freed = full.saturating_sub(server.count(client, "memory", "used_memory"));
             let is_too_large = freed > counted + counted / 8 + DATABASE_BYTES;
             if is_too_large || freed + DATABASE_BYTES < counted / 2 {
-                wrong.push(format!("{commands:?} x {size}: {freed} for {counted}"));
+                wrong.push(format!(
+                    "{commands:?} of {} bytes x {size}: {freed} for {counted}",
+                    lines.len()
+                ));
             }
         }
     }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use crate::defrag::Mover;
 use crate::packed::element::Element;
+use crate::table::size_class::block_bytes;
 
 /// Most elements of a page.
 pub const PAGE_ELEMENTS: usize = if cfg!(test) { 8 } else { 256 };
@@ -35,7 +36,7 @@ pub(super) struct LongText(Box<[u8]>);
 
 impl LongText {
     fn heap_bytes(&self) -> usize {
-        size_of::<Arc<Self>>() + ARC_BYTES + size_of::<Self>() + self.0.len()
+        size_of::<Arc<Self>>() + ARC_BYTES + size_of::<Self>() + block_bytes(self.0.len())
     }
 }
 
@@ -115,7 +116,7 @@ impl Page {
     /// It follows from the contents, so that the copy of a shared page counts as much as the page.
     pub(super) fn heap_bytes(&self) -> usize {
         let long = self.long.as_ref();
-        capacity_for(self.bytes.len())
+        block_bytes(capacity_for(self.bytes.len()))
             + long.map_or(0, |long| size_of::<LongTexts>() + long.heap_bytes)
     }
 
