@@ -48,6 +48,9 @@ use crate::shard::{DbIndex, Shard};
 use crate::spares::room_for;
 use crate::time::UnixMillis;
 
+/// Most commands of a transaction that are sent without a request for their locks, if there is a tier.
+const MAX_AT_ONCE_WITH_TIER: usize = 128;
+
 /// The state of a command after it was submitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Submitted {
@@ -598,7 +601,10 @@ impl Core {
         let shards = self.shards_of(&transaction, watching.as_ref());
         let ends_together =
             shards.len() > 1 && (watching.is_some() || transaction.needs_one_time());
-        if has_steps || is_linked || ends_together {
+        // Sent at once, the rest of the transaction would be copied each time that it stalls for a cold piece.
+        let may_stall_often =
+            transaction.units.len() > MAX_AT_ONCE_WITH_TIER && self.shard_ref().tier.is_some();
+        if has_steps || is_linked || ends_together || may_stall_often {
             self.lock(&mut transaction, &shards, watching.as_ref());
         } else {
             self.send_at_once(&mut transaction, &shards, watching.as_ref());

@@ -319,22 +319,21 @@ fn searches_in_copies_of_a_list_do_not_displace_each_other() {
 
 #[test]
 #[ignore = "needs valgrind"]
-fn work_follows_the_cold_pieces_of_an_exec_under_locks() {
-    with_counter(
-        "work_follows_the_cold_pieces_of_an_exec_under_locks",
-        |meter| {
-            let [few, many] = [30, 300].map(|count| {
+fn work_follows_the_cold_pieces_of_an_exec() {
+    with_counter("work_follows_the_cold_pieces_of_an_exec", |meter| {
+        for last in ["EVAL return 0", "LLEN l"] {
+            let [few, many] = [60, 600].map(|count| {
                 let mut scene = Scene::new(1, with_cold_values(Settings::default()));
-                scene.ask(&format!("RPUSH l{}", " element".repeat(3000)));
+                scene.ask(&format!("RPUSH l{}", " element".repeat(6000)));
                 scene.server.pass(2000);
                 let writes =
                     String::from_iter((0..count).map(|at| format!("LSET l {} new; ", 5 + 9 * at)));
-                scene.ask(&format!("MULTI; {writes}EVAL return 0"));
+                scene.ask(&format!("MULTI; {writes}{last}"));
                 let before = meter();
                 assert!(scene.reads_of("EXEC") >= count / 2);
                 meter() - before
             });
-            assert!(many < 20 * few, "from {few} to {many}");
-        },
-    );
+            assert!(many < 15 * few, "{last}: from {few} to {many}");
+        }
+    });
 }
