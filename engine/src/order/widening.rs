@@ -8,13 +8,14 @@
 //!
 //! Invariants:
 //! - A relation enters the directory when its command is planned. So each command that is planned later has the keys, even if the first
-//!   has not run yet. That covers pipelines, an AOF and the stream of a primary.
+//!   has not run yet. That covers pipelines, an AOF and the stream of a primary. A transaction that is planned only once it has all locks
+//!   enters its relations before, or keeps its sender waiting; see [`Core::relate_leading`].
 //! - A command that was planned earlier, and yet runs later, changes nothing if it lacks a key. The server prevents that order
 //!   where it can, see [`Core::relate_early`].
 
 use std::sync::Arc;
 
-use super::core::{Core, Request, Submitted, answer_error};
+use super::core::{Core, Queued, Request, Submitted, answer_error};
 use super::plan::{Plan, plan_on};
 use super::transaction::{Transaction, Unit};
 use crate::command::args::{Args, OwnedArgs};
@@ -23,6 +24,18 @@ use crate::command::relation::{Registration, Relation, WideCall, Widens};
 use crate::command::spec::Command;
 use crate::command::table::{CommandId, table};
 use crate::shard::Shard;
+
+/// Most relations that a command enters while earlier ones are planned and have not run. A temporary name collects the relations of
+/// all series that were renamed through it meanwhile, and each RENAME passes all of them on. Their number would grow with the square.
+const MAX_ENTERED: usize = 16;
+
+/// The first commands of a queue, which may be planned together.
+pub struct Leading {
+    /// Number of these commands.
+    pub count: usize,
+    /// The relations that they may create.
+    pub registrations: Vec<Registration>,
+}
 
 /// The command that runs instead of a client's.
 pub(super) struct Widened {
@@ -87,6 +100,31 @@ impl Core {
         row.relation().map_or_else(Vec::new, |relation| {
             (relation.creates)(&self.shard_ref().related_keys, args)
         })
+    }
+
+    /// True if a command would enter so many relations that it should be planned only when the earlier ones have run.
+    #[inline]
+    pub fn relates_many(&self, command: CommandId, args: &Args<'_>) -> bool {
+        self.relate_early(table().row(command), args).len() > MAX_ENTERED
+    }
+
+    /// Enters the relations of queued commands in their order, up to the first one that [relates many](Core::relates_many).
+    pub fn relate_leading<'q>(&self, queue: impl Iterator<Item = &'q Queued>) -> Leading {
+        let (mut count, mut registrations) = (0, Vec::new());
+        for queued in queue {
+            if let Some(command) = queued.command {
+                let created = self.relate_early(table().row(command), &queued.args.as_args());
+                if created.len() > MAX_ENTERED {
+                    break;
+                }
+                registrations.extend(created);
+            }
+            count += 1;
+        }
+        Leading {
+            count,
+            registrations,
+        }
     }
 
     /// True if a command can run at once without its related keys, see [`Relation::spares_related`].

@@ -7,6 +7,7 @@ use super::core_state::CoreLog;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::scripting::cache::Retention;
+use crate::scripting::cross_shard::NextCommands;
 use config::topic::replication::{JsonSource, PropagationError};
 use engine::command::args::Args;
 use engine::command::id::Known;
@@ -41,6 +42,8 @@ pub fn is_replay(client: Client) -> bool {
 pub struct Replaying {
     steps: Peekable<std::vec::IntoIter<Step>>,
     under_way: u64,
+    /// True if the next step has to wait for the last one; see [`NextCommands::MustWait`].
+    awaits_transaction: bool,
     json_source: Source,
 }
 
@@ -49,6 +52,7 @@ impl Default for Replaying {
         Replaying {
             steps: Vec::new().into_iter().peekable(),
             under_way: 0,
+            awaits_transaction: false,
             json_source: Source::Darter,
         }
     }
@@ -103,10 +107,18 @@ pub(super) fn replay_some(core: &mut ServerCore) {
         && !crate::tier::holds_data(&core.context)
         && !core.context.is_paused()
     {
-        let is_early = matches!(core.log.replaying.steps.peek(), Some(Step::Session(..)));
-        if is_early && core.log.replaying.under_way > 0 {
+        let replaying = &mut core.log.replaying;
+        let is_early = match replaying.steps.peek() {
+            Some(Step::Session(..)) => true,
+            Some(Step::Command(id, _, args)) => {
+                core.context.engine.relates_many(*id, &args.as_args())
+            }
+            _ => false,
+        };
+        if (is_early || replaying.awaits_transaction) && replaying.under_way > 0 {
             break;
         }
+        replaying.awaits_transaction = false;
         let Some(step) = core.log.replaying.steps.next() else {
             let Some(steps) = process.storage.append_only.replay.take_steps() else {
                 break;
@@ -172,8 +184,10 @@ fn replay_step(core: &mut ServerCore, step: Step) {
         }
         Step::Exec(queue) => {
             let request = request(DbIndex(0));
-            core.scripting
+            let next = core
+                .scripting
                 .submit_exec(&mut core.context, request, queue, None);
+            core.log.replaying.awaits_transaction = next == NextCommands::MustWait;
         }
         Step::JsonSource(source) => {
             core.log.replaying.json_source = source;

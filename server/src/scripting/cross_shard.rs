@@ -57,10 +57,20 @@ const MAX_BEGUN: usize = 32;
 /// The same for the bytes of their machines. A second script always begins, as the first one may be slow.
 const MAX_BEGUN_BYTES: usize = 4 << 20;
 
-/// Most commands of a transaction that are planned and sent to their shards at once. Each takes about 700 bytes meanwhile.
+/// Most commands of a transaction that are planned and sent to their shards at once. Their plans take far more memory than their words.
 const MAX_BATCH: usize = 8192;
-/// With a tier, only a transaction of more commands runs in batches, as all clients then wait for its reads from the disk.
+/// Most commands of a transaction that takes no further locks for its length, if there is a tier. The limit is higher there, because under
+/// all locks every client waits for the disk.
 const MAX_UNBATCHED_WITH_TIER: usize = 16 * MAX_BATCH;
+
+/// Tells whether the commands behind a transaction may be submitted before it has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[must_use]
+pub(crate) enum NextCommands {
+    MayFollow,
+    /// Its relations between keys are not all entered, so they could lack keys.
+    MustWait,
+}
 
 /// A script or transaction that runs under locks.
 pub(super) struct CrossShardRun {
@@ -267,22 +277,31 @@ impl CrossShardRuns {
 }
 
 impl CoreScripts {
-    /// Runs a transaction. It takes all locks if it has to run in parts: around its scripts, or because it is long.
+    /// Runs a transaction. It takes all locks if it has to run in parts: around its scripts, because it is long, or because it
+    /// relates many keys.
     pub(crate) fn submit_exec(
         &mut self,
         context: &mut CoreContext,
         request: Request,
         units: Vec<Queued>,
         watching: Option<Watching>,
-    ) {
+    ) -> NextCommands {
         let max_len = match context.engine.shard_ref().tier {
             Some(_) => MAX_UNBATCHED_WITH_TIER,
             None => MAX_BATCH,
         };
-        match units.len() <= max_len && units.iter().all(is_plain) {
+        let next = match context.engine.relate_leading(units.iter()).count == units.len() {
+            true => NextCommands::MayFollow,
+            false => NextCommands::MustWait,
+        };
+        match next == NextCommands::MayFollow
+            && units.len() <= max_len
+            && units.iter().all(is_plain)
+        {
             true => context.engine.submit_exec(request, units, watching),
             false => self.run_under_all_locks(context, request, units, true, watching),
         }
+        next
     }
 
     /// Runs `units` under all locks, for a transaction or a single script. A transaction runs nothing if a watched key has
@@ -303,14 +322,10 @@ impl CoreScripts {
         };
         let mut run = CrossShardRun::new(request, units, purpose);
         run.refusals = is_exec.then(|| ExecRefusals::now(context, request.caller));
-        for unit in &run.units {
-            if let Some(command) = unit.command {
-                let created = context
-                    .engine
-                    .relate_early(table().row(command), &unit.args.as_args());
-                run.registrations.extend(created);
-            }
-        }
+        run.registrations = context
+            .engine
+            .relate_leading(run.units.iter())
+            .registrations;
         self.cross_shard.put(exclusive, run);
     }
 
@@ -733,7 +748,7 @@ fn run_plain_units(core: &mut ServerCore, exclusive: Exclusive, mut run: Box<Cro
         run.units.pop_front();
     }
     if !run.units.is_empty() {
-        let batch = plain_units(&mut run.units);
+        let batch = plain_units(&core.context.engine, &mut run.units);
         let caller = run.caller;
         core.scripting.cross_shard.put(exclusive, run);
         core.context.engine.run_under_for(exclusive, caller, batch);
@@ -847,11 +862,12 @@ fn is_plain(unit: &Queued) -> bool {
 }
 
 /// Takes the next batch of units that shards run.
-fn plain_units(units: &mut VecDeque<Queued>) -> Vec<Queued> {
-    let count = units
+fn plain_units(engine: &Core, units: &mut VecDeque<Queued>) -> Vec<Queued> {
+    let plain = units
         .iter()
         .take(MAX_BATCH)
-        .take_while(|unit| is_plain(unit))
-        .count();
+        .take_while(|unit| is_plain(unit));
+    // A first unit that relates many keys has no earlier ones to wait for.
+    let count = engine.relate_leading(plain).count.max(1);
     units.drain(..count).collect()
 }

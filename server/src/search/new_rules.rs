@@ -78,6 +78,14 @@ pub(super) fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         Some(Progress::Asking) => {}
         None if context.engine.active().len() == 1 => return Ok(()),
         None => {
+            // Most of them are probably announced for a temporary name, and would pile up there.
+            if context
+                .engine
+                .relates_many(candidate.command, candidate.args)
+            {
+                rules.announced.clear();
+                rules.known_ahead.clear();
+            }
             let registrations = context.engine.relate_early(row, candidate.args);
             if registrations.is_empty() {
                 return Ok(());

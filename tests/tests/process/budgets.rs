@@ -423,6 +423,57 @@ fn a_long_transaction_takes_little_memory_for_each_command() {
 
 #[test]
 #[ignore = "starts the server"]
+fn series_that_are_renamed_through_one_name_take_little_memory_and_keep_their_rules() {
+    const SERIES: usize = 1000;
+    let for_each = |lines: &[&str]| {
+        let of_series = |number: usize| {
+            Vec::from_iter(
+                lines
+                    .iter()
+                    .map(|line| line.replace('#', &number.to_string())),
+            )
+        };
+        Vec::from_iter((0..SERIES).flat_map(of_series))
+    };
+    let ways: [(&[&str], &[&str]); 2] = [(&[], &[]), (&["MULTI"], &["EXEC"])];
+    for (before, after) in ways {
+        let (primary, mut writer) = start(2, "--serving-cores 2 --appendonly yes");
+        let (replica, mut reader) = start(2, "--serving-cores 2");
+        follow(&mut reader, primary.address());
+        let peaks = [&primary, &replica].map(Server::peak_resident);
+        // The replica then gets all commands at once.
+        assert!(ask(&mut reader, "CLIENT PAUSE 600000 WRITE").is_ok());
+        let creations = for_each(&[
+            "TS.CREATE a:#",
+            "TS.CREATE sums:#",
+            "TS.CREATERULE a:# sums:# AGGREGATION sum 10",
+        ]);
+        let renames = for_each(&["RENAME a:# temporary", "RENAME temporary b:#"]);
+        // The last series comes first, as its RENAME is the last to run.
+        let samples = for_each(&["TS.ADD b:# 11 3", "TS.ADD b:# 1 2"]);
+        creations.iter().for_each(|line| _ = writer.queue(line));
+        settle(&mut writer);
+        before.iter().for_each(|line| _ = writer.queue(line));
+        renames.iter().for_each(|line| _ = writer.queue(line));
+        after.iter().for_each(|line| _ = writer.queue(line));
+        samples.iter().rev().for_each(|line| _ = writer.queue(line));
+        settle(&mut writer);
+        let digest = ask(&mut writer, "DEBUG DIGEST");
+        assert!(ask(&mut reader, "CLIENT UNPAUSE").is_ok());
+        until("the replica has the same data", || {
+            ask(&mut reader, "DEBUG DIGEST") == digest
+        });
+        assert!(ask(&mut writer, "DEBUG LOADAOF").is_ok());
+        assert_eq!(ask(&mut writer, "DEBUG DIGEST"), digest);
+        for (server, peak) in [&primary, &replica].into_iter().zip(peaks) {
+            let grown = server.peak_resident() - peak;
+            assert!(grown < 48 << 20, "{before:?}: {} MiB", grown >> 20);
+        }
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
 fn the_buffers_of_a_tier_are_named() {
     let (_server, mut client) = start(16, "--serving-cores 16 --tier-dir .");
     assert_named(&mut client, |client| {

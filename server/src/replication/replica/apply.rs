@@ -17,6 +17,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::guests::take_invitation;
+use crate::scripting::cross_shard::NextCommands;
 use crate::sessions::Connection;
 use config::topic::replication::PropagationError;
 use engine::command::args::{Args, OwnedArgs};
@@ -72,6 +73,8 @@ pub struct Applying {
     waiting: VecDeque<Step>,
     /// True if the next unit is a command that waits until all earlier ones have run.
     awaits_earlier: bool,
+    /// True while no unit may follow the last one; see [`NextCommands::MustWait`].
+    awaits_transaction: bool,
     under_way: UnderWay,
     sent: Vec<u8>,
     /// True if an acknowledgement must be sent, as the primary requested one or the interval has passed.
@@ -143,7 +146,10 @@ impl Applying {
 
     /// True if no more units may be submitted at present.
     pub fn is_full(&self) -> bool {
-        self.under_way.is_full() || self.awaits_earlier || !self.waiting.is_empty()
+        self.under_way.is_full()
+            || self.awaits_earlier
+            || self.awaits_transaction
+            || !self.waiting.is_empty()
     }
 
     /// Keeps the buffer from [`Applying::take_sent`] while more of the stream waits, as a new one would need new pages.
@@ -207,6 +213,7 @@ impl CoreReplication {
 pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
     loop {
         applying.awaits_earlier &= !applying.under_way.is_empty();
+        applying.awaits_transaction &= !applying.under_way.is_empty();
         let is_held =
             !apply_waiting(core, applying) || applying.is_full() || core.context.is_paused();
         if is_held || applying.refusal.is_some() {
@@ -247,8 +254,11 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
                     };
                     applying.last = Some(id);
                     warn_of_rounding(json_source(&core.context), &words);
+                    let relates_many = core.context.engine.relates_many(id, &words);
                     match runs_alone(id) {
-                        true if !under_way.is_empty() => applying.awaits_earlier = true,
+                        is_alone if (is_alone || relates_many) && !under_way.is_empty() => {
+                            applying.awaits_earlier = true
+                        }
                         true => waiting.push_back(Step::Alone(id, db, OwnedArgs::copy(&words))),
                         false => *refusal = submit_of_stream(core, under_way, db, id, &words, size),
                     }
@@ -269,12 +279,13 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
     }
 }
 
-/// Submits all complete units that have arrived, without a limit, before the link ends.
+/// Submits all complete units that have arrived, without a limit, before the link ends. It stops at a transaction that no unit may follow.
 ///
 /// # Errors
 /// The stream is malformed.
 pub(super) fn apply_rest(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
-    loop {
+    // The offset does not include the units behind such a transaction, so they were not acknowledged.
+    while !applying.awaits_transaction || applying.under_way.is_empty() {
         core.context.override_pause();
         let under_way = applying.under_way;
         // No limit is needed: the caller then requests all locks, and so waits until these units have run.
@@ -283,9 +294,10 @@ pub(super) fn apply_rest(core: &mut ServerCore, applying: &mut Applying) -> Resu
         applying.under_way.add(under_way);
         result?;
         if !applying.is_behind() {
-            return Ok(());
+            break;
         }
     }
+    Ok(())
 }
 
 /// Submits the parts of units that waited for earlier ones. Returns false if one still has to wait.
@@ -296,8 +308,10 @@ fn apply_waiting(core: &mut ServerCore, applying: &mut Applying) -> bool {
                 let tag = Tag::new(exec(), size);
                 applying.under_way.begin(tag);
                 let request = stream_request(&core.context, tag, DbIndex(0));
-                core.scripting
+                let next = core
+                    .scripting
                     .submit_exec(&mut core.context, request, queue, None);
+                applying.awaits_transaction = next == NextCommands::MustWait;
             }
             step if !applying.under_way.is_empty() => {
                 applying.waiting.push_front(step);

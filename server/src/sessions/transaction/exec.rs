@@ -8,6 +8,7 @@ use crate::commands::call::Answered;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::monitoring::note_slow_on_shards;
+use crate::scripting::cross_shard::NextCommands;
 use crate::scripting::restrictions::ExecRefusals;
 use crate::sessions::Connection;
 use crate::sessions::database_number::database_number;
@@ -69,9 +70,10 @@ impl ServerCore {
                 }
             }
             let units = plan(context, &queue.commands, connection.db);
-            self.scripting
+            let next = self
+                .scripting
                 .submit_exec(context, request, units, watching);
-            if is_whole {
+            if is_whole && next == NextCommands::MayFollow {
                 return Ok(Answered::InTurn);
             }
             Locks::Unneeded
