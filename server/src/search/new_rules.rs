@@ -18,6 +18,7 @@ use runtime::net::ConnId;
 
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::sessions::Hold;
 use crate::sessions::gates::{Candidate, Stop};
 
 /// Milliseconds for which an announced relation is kept. A command in MULTI is planned only at its EXEC.
@@ -50,6 +51,20 @@ pub(super) struct NewRules {
 }
 
 impl NewRules {
+    /// Ends the announcements that name a key. Those of a temporary name would pile up, and each RENAME would pass them all on.
+    fn forget_those_of(&mut self, key: &[u8]) {
+        let has_key = |pair: &Registration| pair.keys().iter().any(|name| **name == *key);
+        self.announced.retain(|announced| {
+            let ends = announced.registrations.iter().any(has_key);
+            if ends {
+                for pair in &announced.registrations {
+                    self.known_ahead.remove(pair.keys());
+                }
+            }
+            !ends
+        });
+    }
+
     /// Also forgets clients that have left while they were held.
     pub(super) fn forget_old(&mut self, now: SteadyMillis) {
         while self
@@ -73,18 +88,21 @@ pub(super) fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let row = candidate.row();
     let context = &mut candidate.core.context;
     let rules = &mut candidate.core.search.new_rules;
+    let relates_many = |context: &CoreContext| {
+        context
+            .engine
+            .relates_many(candidate.command, candidate.args)
+    };
+    if !candidate.connection.pipeline.is_idle() && relates_many(context) {
+        return Err(Stop::Hold(Hold::Earlier));
+    }
     match rules.held.remove(&client) {
         Some(Progress::KnownToAll) => return Ok(()),
         Some(Progress::Asking) => {}
         None if context.engine.active().len() == 1 => return Ok(()),
         None => {
-            // Most of them are probably announced for a temporary name, and would pile up there.
-            if context
-                .engine
-                .relates_many(candidate.command, candidate.args)
-            {
-                rules.announced.clear();
-                rules.known_ahead.clear();
+            if relates_many(context) {
+                rules.forget_those_of(candidate.args.at(1));
             }
             let registrations = context.engine.relate_early(row, candidate.args);
             if registrations.is_empty() {

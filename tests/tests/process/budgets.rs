@@ -435,9 +435,17 @@ fn series_that_are_renamed_through_one_name_take_little_memory_and_keep_their_ru
         };
         Vec::from_iter((0..SERIES).flat_map(of_series))
     };
-    let ways: [(&[&str], &[&str]); 2] = [(&[], &[]), (&["MULTI"], &["EXEC"])];
-    for (before, after) in ways {
-        let (primary, mut writer) = start(2, "--serving-cores 2 --appendonly yes");
+    let ways: [(&str, &[&str], &[&str]); 3] = [
+        ("--serving-cores 2", &[], &[]),
+        ("--serving-cores 2", &["MULTI"], &["EXEC"]),
+        (
+            "--serving-cores 1 --maxmemory 0 --tier-dir . --tier-always yes",
+            &[],
+            &[],
+        ),
+    ];
+    for (options, before, after) in ways {
+        let (primary, mut writer) = start(2, &format!("{options} --appendonly yes"));
         let (replica, mut reader) = start(2, "--serving-cores 2");
         follow(&mut reader, primary.address());
         let peaks = [&primary, &replica].map(Server::peak_resident);
@@ -447,12 +455,18 @@ fn series_that_are_renamed_through_one_name_take_little_memory_and_keep_their_ru
             "TS.CREATE a:#",
             "TS.CREATE sums:#",
             "TS.CREATERULE a:# sums:# AGGREGATION sum 10",
+            "TS.ADD a:# 0 1",
         ]);
         let renames = for_each(&["RENAME a:# temporary", "RENAME temporary b:#"]);
         // The last series comes first, as its RENAME is the last to run.
         let samples = for_each(&["TS.ADD b:# 11 3", "TS.ADD b:# 1 2"]);
         creations.iter().for_each(|line| _ = writer.queue(line));
         settle(&mut writer);
+        if options.contains("tier") {
+            until("the series are cold", || {
+                count(&mut writer, "tiering", "tier_keys") >= SERIES as u64
+            });
+        }
         before.iter().for_each(|line| _ = writer.queue(line));
         renames.iter().for_each(|line| _ = writer.queue(line));
         after.iter().for_each(|line| _ = writer.queue(line));
@@ -467,9 +481,48 @@ fn series_that_are_renamed_through_one_name_take_little_memory_and_keep_their_ru
         assert_eq!(ask(&mut writer, "DEBUG DIGEST"), digest);
         for (server, peak) in [&primary, &replica].into_iter().zip(peaks) {
             let grown = server.peak_resident() - peak;
-            assert!(grown < 48 << 20, "{before:?}: {} MiB", grown >> 20);
+            assert!(
+                grown < 48 << 20,
+                "{options} {before:?}: {} MiB",
+                grown >> 20
+            );
         }
     }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_promotion_keeps_the_writes_behind_a_transaction_that_renames_many_rules() {
+    let (primary, mut writer) = start(2, "");
+    let (_replica, mut reader) = start(2, "");
+    settle(writer.queue("TS.CREATE first"));
+    for rule in 0..20 {
+        writer.queue(&format!("TS.CREATE sums:{rule}"));
+        settle(writer.queue(&format!(
+            "TS.CREATERULE first sums:{rule} AGGREGATION sum 10"
+        )));
+    }
+    follow(&mut reader, primary.address());
+    assert!(ask(&mut reader, "CLIENT PAUSE 600000 WRITE").is_ok());
+    for line in [
+        "MULTI",
+        "SET a b",
+        "RENAME first raw",
+        "EXEC",
+        "TS.ADD raw 1 2",
+        "TS.ADD raw 11 3",
+    ] {
+        settle(writer.queue(line));
+    }
+    let offset = count(&mut writer, "replication", "master_repl_offset");
+    until("the replica has received all", || {
+        count(&mut reader, "replication", "slave_read_repl_offset") >= offset
+    });
+    assert!(ask(&mut reader, "REPLICAOF NO ONE").is_ok());
+    assert_eq!(
+        ask(&mut reader, "DEBUG DIGEST"),
+        ask(&mut writer, "DEBUG DIGEST")
+    );
 }
 
 #[test]

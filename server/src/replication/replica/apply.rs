@@ -279,13 +279,15 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
     }
 }
 
-/// Submits all complete units that have arrived, without a limit, before the link ends. It stops at a transaction that no unit may follow.
+/// Submits all complete units that have arrived, without a limit, before the link ends.
 ///
 /// # Errors
 /// The stream is malformed.
 pub(super) fn apply_rest(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
-    // The offset does not include the units behind such a transaction, so they were not acknowledged.
-    while !applying.awaits_transaction || applying.under_way.is_empty() {
+    loop {
+        if applying.awaits_transaction {
+            core.scripting.enter_all_relations(&core.context);
+        }
         core.context.override_pause();
         let under_way = applying.under_way;
         // No limit is needed: the caller then requests all locks, and so waits until these units have run.
@@ -294,10 +296,9 @@ pub(super) fn apply_rest(core: &mut ServerCore, applying: &mut Applying) -> Resu
         applying.under_way.add(under_way);
         result?;
         if !applying.is_behind() {
-            break;
+            return Ok(());
         }
     }
-    Ok(())
 }
 
 /// Submits the parts of units that waited for earlier ones. Returns false if one still has to wait.
