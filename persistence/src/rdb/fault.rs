@@ -16,7 +16,7 @@ pub struct Fault {
 pub enum FaultKind {
     /// The data ends early.
     Truncated,
-    /// A length has a bad encoding, or exceeds the remaining data.
+    /// A length has a bad encoding, or is too large for any data.
     Length,
     /// An encoded string has an unknown encoding.
     StringEncoding,

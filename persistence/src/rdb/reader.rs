@@ -1,4 +1,7 @@
 //! Decodes the basic elements of the RDB format: lengths, numbers and strings.
+//!
+//! Invariant: any beginning of valid data fails only with [`FaultKind::Truncated`]. Files are read in blocks that end anywhere,
+//! and every other fault refuses the file.
 
 use std::borrow::Cow;
 
@@ -64,13 +67,17 @@ impl<'a> Reader<'a> {
 
     /// Reads `count` bytes.
     pub fn bytes(&mut self, count: usize) -> Result<&'a [u8], Fault> {
-        let behind = &self.bytes[self.at..];
-        let Some(taken) = behind.get(..count) else {
-            self.wanted = self.at.saturating_add(count);
-            return Err(self.fault(FaultKind::Truncated));
-        };
+        let taken = self.peek(count)?;
         self.at += count;
         Ok(taken)
+    }
+
+    /// Returns the next `count` bytes. This is the only place that reports missing data.
+    fn peek(&mut self, count: usize) -> Result<&'a [u8], Fault> {
+        self.bytes[self.at..].get(..count).ok_or_else(|| {
+            self.wanted = self.at.saturating_add(count);
+            self.fault(FaultKind::Truncated)
+        })
     }
 
     /// Skips `prefix` if it comes next. Errors: the bytes end before that can be decided.
@@ -115,10 +122,8 @@ impl<'a> Reader<'a> {
     pub fn count(&mut self, least: usize) -> Result<usize, Fault> {
         let fault = self.fault(FaultKind::Length);
         let count = usize::try_from(self.number()?).map_err(|_| fault)?;
-        match count.checked_mul(least) {
-            Some(bytes) if bytes <= self.left() => Ok(count),
-            _ => Err(fault),
-        }
+        self.peek(count.checked_mul(least).ok_or(fault)?)?;
+        Ok(count)
     }
 
     fn length(&mut self) -> Result<Length, Fault> {
@@ -240,7 +245,7 @@ mod tests {
             (b"\xc4", FaultKind::StringEncoding, 0),
             (b"\xc0", FaultKind::Truncated, 1),
             (b"\xc3\x05\x16\0a\xe0\x0b\0", FaultKind::Compression, 0),
-            (b"\xc3\x06\x15\0a", FaultKind::Length, 1),
+            (b"\xc3\x06\x15\0a", FaultKind::Truncated, 2),
             (
                 b"\x81\xff\xff\xff\xff\xff\xff\xff\xff",
                 FaultKind::Truncated,

@@ -6,6 +6,7 @@ mod accepting;
 mod acknowledged_writes;
 mod aof_exchange;
 mod backups;
+mod block_ends;
 mod budgets;
 mod caching;
 mod cluster_node;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use darter_tests::real::crowd::ask;
 use darter_tests::real::filling::{add, bytes, queue, say, settle};
-use darter_tests::real::replicas::{count, until};
+use darter_tests::real::replicas::{count, follow, until};
 use darter_tests::real::{Client, Reply, Server};
 use engine::random::Random;
 
@@ -80,7 +80,7 @@ fn snapshots_are_exchanged_with_redis() {
                 let db = (random.below(16)).to_string();
                 add(&mut client, &[b"SELECT", db.as_bytes()]);
             }
-            let key = format!("key-{number}");
+            let key = format!("key-{number}{}", "-part".repeat(random.below(12) as usize));
             queue(&mut client, key.as_bytes(), &mut random);
             if random.below(4) == 0 {
                 let seconds = (3600 + random.below(100_000)).to_string();
@@ -111,6 +111,42 @@ fn snapshots_are_exchanged_with_redis() {
             before,
             "Darter loaded other data than redis-server saved"
         );
+    }
+    let _ = std::fs::remove_dir_all(&folder);
+}
+
+/// The names are nearly all of the file, so its blocks end within them.
+#[test]
+#[ignore = "starts the server and redis-server"]
+fn keys_with_compressed_names_are_loaded_and_synced() {
+    let (folder, mut random) = (folder("names"), Random::new(4));
+    let (primary, mut writer) = ready(Server::redis(&options(&folder)));
+    for _ in 0..40 {
+        for _ in 0..1000 {
+            let parts = [(); 8].map(|()| format!("session:{:x}", random.next_u64()));
+            add(&mut writer, &[b"SET", parts.concat().as_bytes(), b"1"]);
+        }
+        settle(&mut writer);
+    }
+    let expected = digest(&mut writer);
+    ok(&mut writer, &[b"SAVE"]);
+    let (_server, mut client) = ours(2, &folder);
+    assert_eq!(digest(&mut client), expected);
+    assert!(ask(&mut client, "DEBUG RELOAD").is_ok());
+    assert_eq!(digest(&mut client), expected);
+    assert!(ask(&mut writer, "CONFIG SET repl-diskless-sync-delay 0").is_ok());
+    for load in ["disabled", "swapdb"] {
+        assert!(ask(&mut client, "SET other value").is_ok());
+        assert!(
+            ask(
+                &mut client,
+                &format!("CONFIG SET repl-diskless-load {load}")
+            )
+            .is_ok()
+        );
+        follow(&mut client, primary.address());
+        assert_eq!(digest(&mut client), expected, "{load}");
+        assert!(ask(&mut client, "REPLICAOF NO ONE").is_ok());
     }
     let _ = std::fs::remove_dir_all(&folder);
 }

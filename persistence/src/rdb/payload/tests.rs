@@ -449,7 +449,7 @@ fn faults_have_their_own_kinds() {
             FaultKind::Score,
         ),
         (b"\x03\x01\x01a\xfd".to_vec(), FaultKind::Score),
-        (b"\x01\x80\xff\xff\xff\xff".to_vec(), FaultKind::Length),
+        (b"\x01\x80\xff\xff\xff\xff".to_vec(), FaultKind::Truncated),
         (b"\x0f\0\x05\0\0\0".to_vec(), FaultKind::Stream),
     ] {
         let fault = read_body(&body).expect_err("it is broken");
