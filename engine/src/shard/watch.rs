@@ -262,8 +262,8 @@ impl Watches {
             let watched_expired = self
                 .by_key
                 .get(name)
-                .into_iter()
-                .flatten()
+                .expect("each key of a watcher has watches")
+                .iter()
                 .any(|watch| watch.watcher == watcher && watch.expired);
             watched_expired || !expired(name.0, &name.1)
         })
