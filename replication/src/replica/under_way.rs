@@ -86,12 +86,6 @@ impl UnderWay {
     pub fn end_short(&mut self, count: u64) {
         self.units = self.units.saturating_sub(count);
     }
-
-    /// Adds the units of `other`.
-    pub fn add(&mut self, other: UnderWay) {
-        self.units += other.units;
-        self.kib += other.kib;
-    }
 }
 
 #[cfg(test)]

@@ -329,20 +329,6 @@ impl CoreScripts {
         self.cross_shard.put(exclusive, run);
     }
 
-    /// Enters all relations of the waiting transactions, however many they are. For a caller that can't keep to [`NextCommands::MustWait`].
-    pub(crate) fn enter_all_relations(&mut self, context: &CoreContext) {
-        for run in self.cross_shard.open.values_mut() {
-            for unit in &run.units {
-                if let Some(command) = unit.command {
-                    let created = context
-                        .engine
-                        .relate_early(table().row(command), &unit.args.as_args());
-                    run.registrations.extend(created);
-                }
-            }
-        }
-    }
-
     /// Runs commands and scripts of an EXEC that holds all locks already.
     pub(crate) fn run_step(
         &mut self,

@@ -444,7 +444,11 @@ fn series_that_are_renamed_through_one_name_take_little_memory_and_keep_their_ru
             &[],
         ),
     ];
-    for (options, before, after) in ways {
+    let resumptions = ["CLIENT UNPAUSE", "REPLICAOF NO ONE"];
+    let cases = ways
+        .into_iter()
+        .flat_map(|way| resumptions.map(|resumption| (way, resumption)));
+    for ((options, before, after), resumption) in cases {
         let (primary, mut writer) = start(2, &format!("{options} --appendonly yes"));
         let (replica, mut reader) = start(2, "--serving-cores 2");
         follow(&mut reader, primary.address());
@@ -473,7 +477,8 @@ fn series_that_are_renamed_through_one_name_take_little_memory_and_keep_their_ru
         samples.iter().rev().for_each(|line| _ = writer.queue(line));
         settle(&mut writer);
         let digest = ask(&mut writer, "DEBUG DIGEST");
-        assert!(ask(&mut reader, "CLIENT UNPAUSE").is_ok());
+        until_received(&mut writer, &mut reader);
+        assert!(ask(&mut reader, resumption).is_ok());
         until("the replica has the same data", || {
             ask(&mut reader, "DEBUG DIGEST") == digest
         });
@@ -483,7 +488,7 @@ fn series_that_are_renamed_through_one_name_take_little_memory_and_keep_their_ru
             let grown = server.peak_resident() - peak;
             assert!(
                 grown < 48 << 20,
-                "{options} {before:?}: {} MiB",
+                "{options} {before:?} {resumption}: {} MiB",
                 grown >> 20
             );
         }
@@ -514,15 +519,63 @@ fn a_promotion_keeps_the_writes_behind_a_transaction_that_renames_many_rules() {
     ] {
         settle(writer.queue(line));
     }
-    let offset = count(&mut writer, "replication", "master_repl_offset");
-    until("the replica has received all", || {
-        count(&mut reader, "replication", "slave_read_repl_offset") >= offset
-    });
+    until_received(&mut writer, &mut reader);
     assert!(ask(&mut reader, "REPLICAOF NO ONE").is_ok());
     assert_eq!(
         ask(&mut reader, "DEBUG DIGEST"),
         ask(&mut writer, "DEBUG DIGEST")
     );
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_promotion_applies_a_long_backlog_of_all_kinds_of_commands_in_order() {
+    for cores in [1, 2, 16] {
+        let options = format!("--serving-cores {cores} --appendonly yes");
+        let (primary, mut writer) = start(cores, &options);
+        let (_replica, mut reader) = start(cores, &options);
+        follow(&mut reader, primary.address());
+        assert!(ask(&mut reader, "CLIENT PAUSE 600000 WRITE").is_ok());
+        for round in 0..6 {
+            writer.queue(&format!("SELECT {}", round % 3));
+            for number in 0..4000 {
+                writer.queue(&format!("RPUSH list:{} {round}:{number}", number % 50));
+            }
+            let library = format!(
+                "#!lua name=library\nredis.register_function('round', function() return {round} end)"
+            );
+            writer.queue_words(&["FUNCTION", "LOAD", "REPLACE", &library]);
+            for line in [
+                "PUBLISH channel text",
+                "MULTI",
+                "LMOVE list:1 list:2 LEFT RIGHT",
+                "RENAME list:3 renamed",
+                "EXEC",
+                "SWAPDB 0 1",
+            ] {
+                writer.queue(line);
+            }
+            settle(&mut writer);
+        }
+        until_received(&mut writer, &mut reader);
+        assert!(ask(&mut reader, "REPLICAOF NO ONE").is_ok());
+        assert!(ask(&mut reader, "CLIENT UNPAUSE").is_ok());
+        for _ in 0..2 {
+            for question in ["DEBUG DIGEST", "FCALL round 0"] {
+                let expected = ask(&mut writer, question);
+                assert_eq!(ask(&mut reader, question), expected, "{cores} cores");
+            }
+            assert!(ask(&mut reader, "DEBUG LOADAOF").is_ok());
+        }
+    }
+}
+
+/// Waits until the replica has read the whole stream, which it need not have applied.
+fn until_received(primary: &mut Client, replica: &mut Client) {
+    let offset = count(primary, "replication", "master_repl_offset");
+    until("the replica has received all", || {
+        count(replica, "replication", "slave_read_repl_offset") >= offset
+    });
 }
 
 #[test]
