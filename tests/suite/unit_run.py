@@ -74,9 +74,11 @@ class UnitRun:
             return Outcome(self.mode, self.unit, skipped=["(this revision of the suite lacks the unit)"])
         started = time.monotonic()
         aside, earlier = [], []
-        for _ in range(self.setup.attempts):
+        for number in range(1, self.setup.attempts + 1):
             left = self.setup.wall - (time.monotonic() - started)
             log = self.attempt(aside, left)
+            if log.failures:
+                self.keep_logs(number)
             new = [test for test in log.hung if test not in aside and test != OUTSIDE]
             if not new or left < self.setup.idle * 2:
                 break
@@ -123,6 +125,18 @@ class UnitRun:
             log.failures.append(Failure(harness_log.place(log), "exception", text[-1000:]))
         return log
 
+    def log_path(self):
+        """File for the output of the harness."""
+        return self.setup.work / "logs" / f"{self.mode}-{self.unit.replace('/', '_')}.log"
+
+    def keep_logs(self, attempt):
+        """Copies the logs of the harness and its servers, as the next attempt or unit deletes them."""
+        kept = self.log_path().with_suffix(f".attempt-{attempt}")
+        kept.mkdir(parents=True, exist_ok=True)
+        of_servers = [*self.folder.glob("tree/tests/tmp/*/std*"), *self.folder.glob("server/log")]
+        for path in filter(pathlib.Path.is_file, [self.log_path(), *of_servers]):
+            shutil.copy(path, kept / f"{path.parent.name}.{path.name}")
+
     def command(self, aside, server):
         """Command line of the harness."""
         skipfile = self.folder / "skipfile"
@@ -142,8 +156,7 @@ class UnitRun:
 
     def harness(self, root, aside, seconds, server):
         """Runs the harness. Returns its output, and True if it ended in time."""
-        path = self.setup.work / "logs" / f"{self.mode}-{self.unit.replace('/', '_')}.log"
-        return run_harness(self.command(aside, server), root, path, max(seconds, self.setup.idle))
+        return run_harness(self.command(aside, server), root, self.log_path(), max(seconds, self.setup.idle))
 
 
 def run_harness(command, root, path, seconds):
