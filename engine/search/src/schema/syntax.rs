@@ -152,6 +152,12 @@ fn field_option(field: &mut Field, words: &mut Arguments<'_>) -> Result<bool> {
     Ok(true)
 }
 
+/// True if [`field_option`] would take this path of the next field as an option of `field`.
+fn is_option_of(field: &Field, path: &[u8]) -> bool {
+    named(&FLAGS, path).is_some()
+        || matches!(field.kind, Kind::Tag { .. }) && path.eq_ignore_ascii_case(b"CASESENSITIVE")
+}
+
 fn shape(words: &mut Arguments<'_>) -> Result<Shape> {
     let mut shape = Shape::new(words.choice(&ALGORITHMS)?);
     let (mut words, mut missing) = (words.counted()?, vec!["TYPE", "DIM", "DISTANCE_METRIC"]);
@@ -234,9 +240,12 @@ impl Definition {
             .for_each(|hint| push_all(&mut out, name_of(&HINTS, *hint)));
         out.push(b"SCHEMA");
         let mut commands = Vec::new();
-        for (number, field) in self.fields.iter().enumerate() {
-            // Such a path would count as an option of the field before it.
-            if number > 0 && named(&FLAGS, &field.path).is_some() {
+        let mut previous = None;
+        for field in &self.fields {
+            if previous
+                .replace(field)
+                .is_some_and(|previous| is_option_of(previous, &field.path))
+            {
                 commands.push(std::mem::replace(
                     &mut out,
                     OwnedArgs::from_iter([b"FT.ALTER", &self.name[..], b"SCHEMA", b"ADD"]),

@@ -108,6 +108,41 @@ proptest! {
 }
 
 #[test]
+fn a_field_with_the_name_of_a_keyword_survives_commands() {
+    let keywords = FIELDS.split(['§', ' ']).chain([
+        "PHONETIC",
+        "WITHSUFFIXTRIE",
+        "INDEXEMPTY",
+        "SCHEMA",
+        "ADD",
+    ]);
+    let definition = |data: &Data| data.catalog().all().next().unwrap().definition.clone();
+    for name in keywords.map(str::to_lowercase) {
+        for kind in ["TEXT", "TAG", "NUMERIC", "GEO"] {
+            let (mut data, mut copy) = (Data::default(), Data::default());
+            data.define(Verb::Create, &format!("FT.CREATE i SCHEMA first {kind}"))
+                .unwrap();
+            data.define(Verb::Alter, &format!("FT.ALTER i SCHEMA ADD {name} TAG"))
+                .unwrap();
+            for (command, verb) in definition(&data)
+                .commands()
+                .iter()
+                .zip([Verb::Create, Verb::Alter])
+            {
+                let words = command.as_args();
+                let line = String::from_iter(
+                    words
+                        .iter()
+                        .map(|word| format!("`{}` ", word.escape_ascii())),
+                );
+                assert_eq!(copy.define(verb, &line), Ok(()), "{line}");
+            }
+            assert_eq!(definition(&copy), definition(&data));
+        }
+    }
+}
+
+#[test]
 fn deep_and_large_input_is_refused() {
     let mut data = Data::with(1);
     for query in [
