@@ -6,7 +6,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use darter_tests::real::filling::{add, queue, say, settle};
+use darter_tests::real::crowd::ask;
+use darter_tests::real::filling::{add, bytes, queue, say, settle};
 use darter_tests::real::{Client, Reply, Server};
 use engine::random::Random;
 
@@ -103,6 +104,67 @@ fn each_server_reads_the_folder_of_the_other() {
 #[ignore = "starts the server and redis-server"]
 fn each_server_reads_bases_of_commands() {
     exchange("commands", &["--aof-use-rdb-preamble", "no"]);
+}
+
+/// Only Redis 7.0 lets a client create such a stream.
+#[test]
+#[ignore = "starts the server and redis-server"]
+fn a_stream_whose_last_id_is_below_a_deleted_one_is_loaded_and_rewritten() {
+    let folder = std::env::temp_dir().join(format!("darter-aof-deleted-{}", std::process::id()));
+    std::fs::create_dir_all(&folder).expect("the directory can be created");
+    let state = |client: &mut Client| {
+        let info = ask(client, "XINFO STREAM s");
+        let field = |name: &str| {
+            let mut pairs = info.elements().chunks(2);
+            let pair = pairs.find(|pair| bytes(pair[0].clone()) == name.as_bytes());
+            pair.expect("the field exists")[1].clone()
+        };
+        let mut state = ["last-generated-id", "max-deleted-entry-id", "entries-added"]
+            .map(field)
+            .to_vec();
+        let reads = [
+            "XRANGE s 9001 9001",
+            "XREVRANGE s + 9001",
+            "XREVRANGE s 9001 - COUNT 2",
+            "DEBUG DIGEST",
+        ];
+        state.extend(reads.map(|read| ask(client, read)));
+        state
+    };
+    let (server, mut client) = open(true, 1, &folder);
+    for id in (1..=9000).chain([9999]) {
+        client.queue(&format!("XADD s {id} field {id:060}"));
+    }
+    settle(
+        client
+            .queue("XDEL s 9999")
+            .queue("XSETID s 9000")
+            .queue("XADD s 9001 field last"),
+    );
+    let expected = state(&mut client);
+    close((server, client));
+    // With a tier, a long stream is rewritten entry by entry.
+    let tier = folder.to_str().expect("the path is UTF-8");
+    for _ in 0..2 {
+        let (server, mut client) = open_with(
+            false,
+            2,
+            &folder,
+            &[
+                "--aof-use-rdb-preamble",
+                "no",
+                "--maxmemory",
+                "1gb",
+                "--tier-dir",
+                tier,
+            ],
+        );
+        assert_eq!(state(&mut client), expected);
+        settle(client.queue("BGREWRITEAOF"));
+        wait_for_base(&mut client);
+        close((server, client));
+    }
+    std::fs::remove_dir_all(&folder).expect("the directory can be deleted");
 }
 
 /// Waits until the current rewrite has ended.

@@ -32,7 +32,8 @@ const BELOW_LENGTH: CommandError = CommandError::new(
 pub(super) const XSETID: Command = Command {
     head: Head::write("xsetid", Needs::Stream(pieces::none), Route::ByKey)
         .effect(WriteEffect::in_place(Some(|args, _| {
-            options(args, id(args.at(2))?).map(drop)
+            id(args.at(2))?;
+            options(args, StreamId::MAX).map(drop)
         })))
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(3),
@@ -69,11 +70,16 @@ fn xsetid(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let last = id(args.at(2))?;
-    let (added, max_deleted) = options(args, last)?;
+    // Redis 7.0 lets the last id go below a deleted one. Its streams and files, and our copies of them, record that state.
+    let deleted_limit = match context.caller().applies() {
+        true => StreamId::MAX,
+        false => last,
+    };
+    let (added, max_deleted) = options(args, deleted_limit)?;
     let mut guard = context
         .edit::<Stream>(args.at(1))?
         .ok_or(CommandError::NO_SUCH_KEY)?;
-    if last < guard.max_deleted() {
+    if deleted_limit < guard.max_deleted() {
         return Err(BELOW_DELETED);
     }
     if guard.last_entry_id().is_some_and(|entry| last < entry) {
@@ -91,7 +97,7 @@ fn xsetid(
 
 fn options(
     args: &Args<'_>,
-    last: StreamId,
+    deleted_limit: StreamId,
 ) -> Result<(Option<u64>, Option<StreamId>), CommandError> {
     let (mut added, mut max_deleted, mut at) = (None, None, 3);
     while at + 1 < args.len() {
@@ -100,7 +106,7 @@ fn options(
             added = Some(u64::try_from(integer(word)?).map_err(|_| NEGATIVE)?);
         } else if args.is(at, "MAXDELETEDID") {
             let deleted = id(word)?;
-            if last < deleted {
+            if deleted_limit < deleted {
                 return Err(BELOW_GIVEN);
             }
             // 0-0 leaves the highest deleted id unchanged, as in Redis.
