@@ -109,7 +109,12 @@ impl CoreContext {
         task: impl Fn(&mut ServerCore) -> T + Clone + Send + 'static,
         then: impl FnOnce(&mut ServerCore, Vec<T>) + 'static,
     ) {
-        self.ask(self.active_cores(), task, then);
+        let copy_task = || -> Task {
+            let task = task.clone();
+            Box::new(move |core| Some(Box::new(task(core))))
+        };
+        let then: Then = Box::new(move |core, results| then(core, downcast_all(results)));
+        self.ask_untyped(&mut self.active_cores(), &copy_task, then);
     }
 
     /// Runs `task` on one core, which may be this one, then calls `then` with the result.
@@ -119,9 +124,25 @@ impl CoreContext {
         task: impl Fn(&mut ServerCore) -> T + Clone + Send + 'static,
         then: impl FnOnce(&mut ServerCore, T) + 'static,
     ) {
-        self.ask(std::iter::once(core), task, |core, mut results| {
-            then(core, results.pop().expect("the core has answered"))
+        self.await_one(core, move |core| Some(task(core)), then);
+    }
+
+    /// As [`CoreContext::ask_one`], but `task` runs again after each tick of that core until it has a result.
+    pub(crate) fn await_one<T: Send + 'static>(
+        &mut self,
+        core: ShardId,
+        task: impl Fn(&mut ServerCore) -> Option<T> + Clone + Send + 'static,
+        then: impl FnOnce(&mut ServerCore, T) + 'static,
+    ) {
+        let copy_task = || -> Task {
+            let task = task.clone();
+            Box::new(move |core| Some(Box::new(task(core)?)))
+        };
+        let then: Then = Box::new(move |core, results| {
+            let result = downcast_all(results).pop();
+            then(core, result.expect("the core has answered"))
         });
+        self.ask_untyped(&mut std::iter::once(core), &copy_task, then);
     }
 
     /// Runs `is_done` on every active core, and again after each of that core's ticks until it returns true. Calls `then` when it has
@@ -139,21 +160,7 @@ impl CoreContext {
         self.ask_untyped(&mut self.active_cores(), &copy_task, then);
     }
 
-    fn ask<T: Send + 'static>(
-        &mut self,
-        mut cores: impl Iterator<Item = ShardId>,
-        task: impl Fn(&mut ServerCore) -> T + Clone + Send + 'static,
-        then: impl FnOnce(&mut ServerCore, Vec<T>) + 'static,
-    ) {
-        let copy_task = || -> Task {
-            let task = task.clone();
-            Box::new(move |core| Some(Box::new(task(core))))
-        };
-        let then: Then = Box::new(move |core, results| then(core, downcast_all(results)));
-        self.ask_untyped(&mut cores, &copy_task, then);
-    }
-
-    /// The part of [`CoreContext::ask`] that is compiled once, instead of once for each question.
+    /// The part of a question that is compiled once, instead of once for each type of task.
     fn ask_untyped(
         &mut self,
         cores: &mut dyn Iterator<Item = ShardId>,

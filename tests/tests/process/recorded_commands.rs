@@ -218,6 +218,28 @@ fn a_write_that_meets_a_limit_only_when_it_runs_stops_the_replica_too() {
 
 #[test]
 #[ignore = "starts processes"]
+fn a_promotion_is_refused_for_a_command_that_fails_in_its_backlog() {
+    for cores in ["1", "2"] {
+        let options = ["--proto-max-bulk-len", "1mb", "--serving-cores", cores];
+        let server = Server::with_options(2, &options);
+        let mut client = connect(server.address());
+        let mut primary = Primary::of(&mut client);
+        assert!(ask(&mut client, "CLIENT PAUSE 100000 WRITE").is_ok());
+        let before = count(&mut client, "replication", "slave_read_repl_offset");
+        let writes = stream("SETRANGE k 1048575 x; APPEND k y");
+        primary.send(&writes);
+        until("the writes have arrived", || {
+            count(&mut client, "replication", "slave_read_repl_offset")
+                >= before + writes.len() as u64
+        });
+        let reply = ask(&mut client, "REPLICAOF NO ONE").to_string();
+        assert!(reply.contains("could not run 'append'"), "{reply}");
+        assert_eq!(replication(&mut client, "role"), "slave");
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn a_known_command_that_fails_is_counted_and_follows_the_parameter() {
     let options = [
         "--replica-read-only",

@@ -127,6 +127,11 @@ impl Applying {
         self.has_input && self.refusal.is_none()
     }
 
+    /// True if all complete units that were received have run, or those before a refused one.
+    pub(super) fn has_run_all(&self) -> bool {
+        !self.is_behind() && self.has_submitted_all() && self.under_way.is_empty()
+    }
+
     /// Drops the bytes that were not submitted: the next connection brings them again.
     pub fn forget_rest(&mut self) {
         self.durable = Durable::default();
@@ -220,122 +225,63 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
             return Ok(());
         }
         submit_run(&mut core.context, applying);
-        if !take_unit(core, applying, Pace::OneByOne)? {
+        let (units, waiting) = (&mut applying.units, &mut applying.waiting);
+        let (under_way, refusal) = (&mut applying.under_way, &mut applying.refusal);
+        let selected = units.db();
+        let next = units.take_next();
+        let next = next.map_err(|damage| format!("Protocol error from the primary: {damage}"))?;
+        let Some((unit, bytes)) = next else {
+            applying.has_input = false;
             return Ok(());
-        }
-    }
-}
-
-/// The way in which the commands outside transactions reach their shards.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Pace {
-    OneByOne,
-    /// They become steps, which [`apply_rest`] joins.
-    Collected,
-}
-
-/// Submits the next unit, or adds it to the steps that wait. Returns false if no complete unit is left.
-///
-/// # Errors
-/// The stream is malformed.
-fn take_unit(core: &mut ServerCore, applying: &mut Applying, pace: Pace) -> Result<bool, String> {
-    let (units, waiting) = (&mut applying.units, &mut applying.waiting);
-    let (under_way, refusal) = (&mut applying.under_way, &mut applying.refusal);
-    let selected = units.db();
-    let next = units.take_next();
-    let next = next.map_err(|damage| format!("Protocol error from the primary: {damage}"))?;
-    let Some((unit, bytes)) = next else {
-        applying.has_input = false;
-        return Ok(false);
-    };
-    let size = bytes.len();
-    let admitted = match unit {
-        Unit::Nothing => Ok(()),
-        Unit::Notice(Notice::Invitation(name)) => {
-            take_invitation(&mut core.context, name);
-            Ok(())
-        }
-        Unit::Notice(notice) if applying.is_member => {
-            learn_members(&core.context.process.replication, notice);
-            Ok(())
-        }
-        Unit::Asked | Unit::Notice(_) => {
-            applying.tells = true;
-            applying.durable.request();
-            Ok(())
-        }
-        Unit::Command(db, words) => {
-            admit(&words, db, &core.context.engine.shard_ref().limits).map(|admitted| {
-                let (id, words) = match &admitted {
-                    Admitted::Verbatim(id) => (*id, words),
-                    Admitted::Translated(id, words) => (*id, words.as_args()),
-                    Admitted::Nothing => return,
-                };
-                applying.last = Some(id);
-                warn_of_rounding(json_source(&core.context), &words);
-                if pace == Pace::OneByOne
-                    && !under_way.is_empty()
-                    && (runs_alone(id) || core.context.engine.relates_many(id, &words))
-                {
-                    applying.awaits_earlier = true;
-                } else if runs_alone(id) {
-                    waiting.push_back(Step::Alone(id, db, OwnedArgs::copy(&words)));
-                } else if pace == Pace::Collected {
-                    core.context.statistics.called(id);
-                    let command = queued(id, db, OwnedArgs::copy(&words));
-                    waiting.push_back(Step::Exec(vec![command], size));
-                } else {
-                    *refusal = submit_of_stream(core, under_way, db, id, &words, size);
-                }
-            })
-        }
-        Unit::Exec(queue) => plan_exec(&mut core.context, waiting, queue, size),
-    };
-    match admitted {
-        // The offset must not include it yet, as snapshots and acknowledgements would claim its effect.
-        Ok(()) if applying.awaits_earlier => units.put_back(size),
-        Ok(()) => applying.sent.extend_from_slice(bytes),
-        Err(refused) => {
-            // Snapshots record the database at the offset, which is that before the unit.
-            units.select(selected);
-            log_failure(&mut core.context, &refused.command, refused.reason());
-            *refusal = Some(refused);
-        }
-    }
-    Ok(true)
-}
-
-/// Submits all complete units that have arrived, before the link ends. The caller then requests all locks, and so waits until
-/// they have run.
-///
-/// Those that would have to wait are joined into transactions under all locks. These are planned in batches while they run, so
-/// the bounds on plans and relations hold for them, too.
-///
-/// # Errors
-/// The stream is malformed. The units before that place are submitted.
-pub(super) fn apply_rest(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
-    core.context.override_pause();
-    let mut result = apply_units(core, applying);
-    applying.awaits_earlier = false;
-    while result.is_ok() && applying.is_behind() {
-        result = take_unit(core, applying, Pace::Collected).map(drop);
-    }
-    while let Some(step) = applying.waiting.pop_front() {
-        match step {
-            Step::Alone(id, db, args) => run_alone(core, applying, id, db, args),
-            Step::Exec(mut queue, mut size) => {
-                while let Some(Step::Exec(further, bytes)) = applying.waiting.front_mut() {
-                    queue.append(further);
-                    size += *bytes;
-                    applying.waiting.pop_front();
-                }
-                let request = begin_unit(&core.context, applying, Tag::new(exec(), size));
-                core.scripting
-                    .run_under_all_locks(&mut core.context, request, queue, true, None);
+        };
+        let size = bytes.len();
+        let admitted = match unit {
+            Unit::Nothing => Ok(()),
+            Unit::Notice(Notice::Invitation(name)) => {
+                take_invitation(&mut core.context, name);
+                Ok(())
+            }
+            Unit::Notice(notice) if applying.is_member => {
+                learn_members(&core.context.process.replication, notice);
+                Ok(())
+            }
+            Unit::Asked | Unit::Notice(_) => {
+                applying.tells = true;
+                applying.durable.request();
+                Ok(())
+            }
+            Unit::Command(db, words) => admit(&words, db, &core.context.engine.shard_ref().limits)
+                .map(|admitted| {
+                    let (id, words) = match &admitted {
+                        Admitted::Verbatim(id) => (*id, words),
+                        Admitted::Translated(id, words) => (*id, words.as_args()),
+                        Admitted::Nothing => return,
+                    };
+                    applying.last = Some(id);
+                    warn_of_rounding(json_source(&core.context), &words);
+                    let relates_many = core.context.engine.relates_many(id, &words);
+                    match runs_alone(id) {
+                        is_alone if (is_alone || relates_many) && !under_way.is_empty() => {
+                            applying.awaits_earlier = true
+                        }
+                        true => waiting.push_back(Step::Alone(id, db, OwnedArgs::copy(&words))),
+                        false => *refusal = submit_of_stream(core, under_way, db, id, &words, size),
+                    }
+                }),
+            Unit::Exec(queue) => plan_exec(&mut core.context, waiting, queue, size),
+        };
+        match admitted {
+            // The offset must not include it yet, as snapshots and acknowledgements would claim its effect.
+            Ok(()) if applying.awaits_earlier => units.put_back(size),
+            Ok(()) => applying.sent.extend_from_slice(bytes),
+            Err(refused) => {
+                // Snapshots record the database at the offset, which is that before the unit.
+                units.select(selected);
+                log_failure(&mut core.context, &refused.command, refused.reason());
+                *refusal = Some(refused);
             }
         }
     }
-    result
 }
 
 /// Submits the parts of units that waited for earlier ones. Returns false if one still has to wait.
@@ -343,7 +289,9 @@ fn apply_waiting(core: &mut ServerCore, applying: &mut Applying) -> bool {
     while let Some(step) = applying.waiting.pop_front() {
         match step {
             Step::Exec(queue, size) => {
-                let request = begin_unit(&core.context, applying, Tag::new(exec(), size));
+                let tag = Tag::new(exec(), size);
+                applying.under_way.begin(tag);
+                let request = stream_request(&core.context, tag, DbIndex(0));
                 let next = core
                     .scripting
                     .submit_exec(&mut core.context, request, queue, None);
@@ -353,38 +301,25 @@ fn apply_waiting(core: &mut ServerCore, applying: &mut Applying) -> bool {
                 applying.waiting.push_front(step);
                 return false;
             }
-            Step::Alone(id, db, args) => run_alone(core, applying, id, db, args),
+            Step::Alone(id, db, args) if is_script(id) => {
+                let tag = Tag::new(id, 0);
+                applying.under_way.begin(tag);
+                let request = stream_request(&core.context, tag, db);
+                core.scripting.run_under_all_locks(
+                    &mut core.context,
+                    request,
+                    vec![queued(id, db, args)],
+                    false,
+                    None,
+                );
+            }
+            Step::Alone(id, db, args) => {
+                let refusal = answer_stream(core, id, db, &args);
+                applying.refusal = applying.refusal.take().or(refusal);
+            }
         }
     }
     true
-}
-
-/// Counts a transaction or script as under way, and returns its request.
-fn begin_unit(context: &CoreContext, applying: &mut Applying, tag: Tag) -> Request {
-    applying.under_way.begin(tag);
-    stream_request(context, tag, DbIndex(0))
-}
-
-/// Begins a script, or executes a command that runs outside shards.
-fn run_alone(
-    core: &mut ServerCore,
-    applying: &mut Applying,
-    id: CommandId,
-    db: DbIndex,
-    args: OwnedArgs,
-) {
-    if is_script(id) {
-        let request = Request {
-            db,
-            ..begin_unit(&core.context, applying, Tag::new(id, 0))
-        };
-        let script = vec![queued(id, db, args)];
-        core.scripting
-            .run_under_all_locks(&mut core.context, request, script, false, None);
-    } else {
-        let refusal = answer_stream(core, id, db, &args);
-        applying.refusal = applying.refusal.take().or(refusal);
-    }
 }
 
 /// Splits a transaction of the stream: writes, scripts, messages and changes of functions form one transaction. Other commands

@@ -73,6 +73,8 @@ pub(crate) struct Followed {
     is_paused: bool,
     /// True if nothing could be applied in the last tick, for example because the disk is too slow.
     is_held: bool,
+    /// True while a change of role waits for the received writes. Nothing more is read, and only a snapshot holds them up.
+    is_leaving: bool,
     /// Number of snapshots about to be cut. Nothing is applied while there are any.
     holds: usize,
     was_joined: bool,
@@ -101,6 +103,7 @@ impl Followed {
             client: None,
             is_paused: false,
             is_held: false,
+            is_leaving: false,
             holds: 0,
             was_joined: false,
             lost: None,
@@ -125,6 +128,13 @@ impl Followed {
     /// False if a command or a snapshot of the primary could not be applied.
     pub(in crate::replication) fn has_all_writes(&self) -> bool {
         self.applying.refusal.is_none()
+    }
+
+    /// Has the received writes applied for a change of role. Returns true once they have run; until then it must be called in
+    /// each tick.
+    pub(super) fn finish_stream(&mut self) -> bool {
+        self.is_leaving = !self.applying.has_run_all();
+        !self.is_leaving
     }
 
     /// See [`Applying::has_submitted_all`].
@@ -156,7 +166,10 @@ impl Followed {
         let is_loading = self.arriving.is_some() && self.store.is_none();
         // Bytes that wait though nothing holds them up are the start of a large unit, which needs the rest to run.
         let is_held_up = self.is_held || self.applying.is_full();
-        is_storing || is_loading || is_held_up && self.applying.waiting_bytes() > most
+        self.is_leaving
+            || is_storing
+            || is_loading
+            || is_held_up && self.applying.waiting_bytes() > most
     }
 }
 
@@ -232,7 +245,7 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
     if followed.is_paused {
         followed.link.noise(context.steady);
     }
-    if !is_starting && !is_finishing {
+    if !is_starting && !is_finishing && !followed.is_leaving {
         take_restored(context, &mut followed);
         followed.link.tick(context.steady, timeout, &mut actions);
     }
@@ -244,7 +257,11 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
         || crate::tier::holds_data(&core.context)
         || core.sessions.pause.what(core.context.steady).is_some()
         || core.context.process.storage.append_only.pressure.is_full();
-    if !followed.is_held && (is_finishing || followed.link.state() == LinkState::Connected) {
+    if followed.is_leaving && followed.holds == 0 {
+        // A new layout waits for the change of role, and that must not wait for the end of CLIENT PAUSE or for a disk.
+        core.context.override_pause();
+        apply_received(core, &mut followed);
+    } else if !followed.is_held && (is_finishing || followed.link.state() == LinkState::Connected) {
         apply_received(core, &mut followed);
     }
     if followed.link.state() == LinkState::Connected {

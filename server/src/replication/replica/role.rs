@@ -1,14 +1,14 @@
 //! Changes of role: this server becomes a replica, follows another primary, or becomes a primary.
 //!
 //! ```text
-//!   core 0: clients can no longer write, or the rest of the old primary's stream is submitted
+//!   core 0: clients can no longer write, or all that was received from the old primary has run
 //!     ─> all cores have the new parameters, so no core starts a write in the old role
 //!     ─> all locks are granted: everything submitted has run, the log is complete
 //!     ─> core 0: a new history begins, or the link to the new primary
 //!     ─> all cores take the role ─> the locks are released ─> the client gets its reply
 //! ```
 
-use super::apply::{Applying, apply_rest};
+use super::apply::Applying;
 use super::link::{Followed, disconnect, dismiss_replicas};
 use super::primary_address;
 use crate::core::ServerCore;
@@ -163,8 +163,13 @@ pub(crate) fn change_role_then(
     waiting: Waiting,
     then: impl FnOnce(&mut ServerCore, Waiting) + 'static,
 ) {
-    let begin = move |core: &mut ServerCore| begin_requested_change(core, wanted.clone(), &from);
-    context.ask_one(ShardId(0), begin, move |core, result| match result {
+    let begin = move |core: &mut ServerCore| {
+        let is_leaving = !follows_already(core, wanted.as_ref());
+        let followed = core.replication.followed.as_mut().filter(|_| is_leaving);
+        let is_ready = followed.is_none_or(|followed| followed.finish_stream());
+        is_ready.then(|| begin_requested_change(core, wanted.clone(), &from))
+    };
+    context.await_one(ShardId(0), begin, move |core, result| match result {
         RoleChange::Begun(change) => {
             spread_role(&mut core.context, change, waiting, Box::new(then))
         }
@@ -195,10 +200,7 @@ fn begin_requested_change(
         tracing::warn!(client, "{}", error.line());
         return RoleChange::Refused(error);
     }
-    let followed = core.replication.followed.as_ref();
-    let is_halted = followed.is_some_and(|followed| followed.applying.refusal.is_some());
-    let present = &core.context.settings.replication.replicaof;
-    if wanted.is_some() && *present == wanted && !is_halted {
+    if follows_already(core, wanted.as_ref()) {
         tracing::info!(
             peer = primary_address(&core.context),
             client,
@@ -216,7 +218,7 @@ fn begin_requested_change(
                 "REPLICAOF {peer} enabled (user request from '{from}')"
             );
         }
-        None if present.is_some() => {
+        None if core.context.settings.replication.replicaof.is_some() => {
             tracing::info!(
                 peer = primary_address(&core.context),
                 client,
@@ -228,15 +230,20 @@ fn begin_requested_change(
     RoleChange::Begun(begin_role_change(core, wanted))
 }
 
-/// Applies the commands that have arrived, and checks that none of them was refused. A node of a cluster has won its
+/// True if the link to this primary can stay. One that has stopped at a refused command is replaced.
+fn follows_already(core: &ServerCore, wanted: Option<&Primary>) -> bool {
+    let followed = core.replication.followed.as_deref();
+    wanted.is_some()
+        && core.context.settings.replication.replicaof.as_ref() == wanted
+        && followed.is_none_or(Followed::has_all_writes)
+}
+
+/// Checks that no command of the primary was refused. A node of a cluster has won its
 /// election by now, for which it stands only with complete data.
-fn check_promotion(core: &mut ServerCore) -> Result<(), CommandError> {
-    let Some(mut followed) = core.replication.followed.take() else {
+fn check_promotion(core: &ServerCore) -> Result<(), CommandError> {
+    let Some(followed) = &core.replication.followed else {
         return Ok(());
     };
-    if let Err(why) = apply_rest(core, &mut followed.applying) {
-        tracing::warn!(peer = shown(&followed.primary), "{why}");
-    }
     let is_allowed = core.context.settings.replication.promote_incomplete
         || core.context.settings.cluster.enabled;
     let refusal = followed.applying.refusal.as_ref().filter(|_| !is_allowed);
@@ -247,7 +254,6 @@ fn check_promotion(core: &mut ServerCore) -> Result<(), CommandError> {
             refusal.failed_step()
         ))
     });
-    core.replication.followed = Some(followed);
     error.map_or(Ok(()), Err)
 }
 
@@ -278,14 +284,15 @@ pub(in crate::replication) fn begin_role_change(
     replace_settings(core, settings)
 }
 
-/// Closes the link to the primary. Complete commands that have already arrived are still applied.
+/// Closes the link to the primary.
 fn leave_primary(core: &mut ServerCore) {
     let Some(mut followed) = core.replication.followed.take() else {
         return;
     };
-    if let Err(why) = apply_rest(core, &mut followed.applying) {
-        tracing::warn!(peer = shown(&followed.primary), "{why}");
-    }
+    debug_assert!(
+        followed.applying.has_run_all(),
+        "no received write is dropped"
+    );
     disconnect(core, &mut followed);
     followed.link.stop();
     core.replication.followed = Some(followed);
