@@ -14,6 +14,7 @@
 //! Invariants:
 //! - Every node has the layout above. [`Node::from_listpack`] rejects anything else.
 //! - In a stream, `count` is at least 1: a node is removed with its last living entry.
+//! - The ids of living entries ascend. A dead one may have a higher id than later entries, as Redis 7.0 lets XSETID go below it.
 
 use super::id::StreamId;
 use crate::defrag::Mover;
@@ -342,8 +343,8 @@ impl Node {
     /// Returns the cursor of the flags of the living entry `id`.
     pub fn find(&self, first: StreamId, id: StreamId) -> Option<Cursor> {
         self.walk(first)
-            .take_while(|entry| entry.id <= id)
-            .find(|entry| entry.id == id && !entry.is_deleted())
+            .find(|entry| entry.id >= id && !entry.is_deleted())
+            .filter(|entry| entry.id == id)
             .map(|entry| entry.flags_at)
     }
 

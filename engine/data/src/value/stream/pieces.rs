@@ -65,13 +65,10 @@ impl Stream {
         true
     }
 
-    /// True for a cold node whose successor shows that it ends before `id`.
-    pub(super) fn is_cold_before(&self, place: PairIndex, id: StreamId) -> bool {
-        self.nodes.at(place).1.cold().is_some()
-            && self
-                .nodes
-                .next(place)
-                .is_some_and(|next| self.nodes.at(next).0 <= id)
+    /// True if the successor of a node shows that its living entries end before `id`. The node may be cold.
+    pub(super) fn ends_before(&self, place: PairIndex, id: StreamId) -> bool {
+        let next = self.nodes.next(place);
+        next.is_some_and(|next| self.nodes.at(next).0 <= id)
     }
 
     /// True if there is an entry with this id, or if only the disk can tell.

@@ -72,11 +72,14 @@ impl<'a> Iterator for Forward<'a> {
         loop {
             let (place, walk) = self.node.as_mut()?;
             for entry in walk {
+                if entry.is_deleted() {
+                    continue;
+                }
                 if entry.id > self.end {
                     self.node = None;
                     return None;
                 }
-                if entry.id >= self.start && !entry.is_deleted() {
+                if entry.id >= self.start {
                     return Some(entry);
                 }
             }

@@ -214,6 +214,8 @@ fn large_streams_are_freed_in_steps() {
 enum Step {
     Add(u64, u64, Words),
     Delete(u16),
+    /// Deletes this many of the newest entries, and lowers the last id to the newest one that is left.
+    Rewind(usize),
     Trim(Keep, Precision),
     Range(u16, u16),
 }
@@ -235,7 +237,7 @@ fn words() -> impl Strategy<Value = Words> {
 fn step() -> impl Strategy<Value = Step> {
     let keep = prop_oneof![
         (0..40_u64).prop_map(Keep::Last),
-        (0..600_u64).prop_map(|ms| Keep::From(StreamId::new(ms, 1))),
+        prop_oneof![0..40_u64, 0..600_u64].prop_map(|ms| Keep::From(StreamId::new(ms, 1))),
     ];
     let precision = prop_oneof![
         Just(Precision::Exact),
@@ -244,6 +246,7 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         8 => (0..3_u64, 0..3_u64, words()).prop_map(|(ms, seq, words)| Step::Add(ms, seq, words)),
         3 => any::<u16>().prop_map(Step::Delete),
+        1 => (1..4_usize).prop_map(Step::Rewind),
         1 => (keep, precision).prop_map(|(keep, precision)| Step::Trim(keep, precision)),
         2 => any::<(u16, u16)>().prop_map(|(start, end)| Step::Range(start, end)),
     ]
@@ -290,6 +293,13 @@ proptest! {
                     if was_there {
                         max_deleted = max_deleted.max(id);
                     }
+                }
+                Step::Rewind(count) => {
+                    for (id, _) in std::iter::from_fn(|| model.pop_last()).take(count) {
+                        prop_assert!(stream.delete(id));
+                        max_deleted = max_deleted.max(id);
+                    }
+                    stream.set_id(stream.last_entry_id().unwrap_or_default(), None, None);
                 }
                 Step::Trim(keep, precision) => {
                     let surplus = match keep {
@@ -427,6 +437,12 @@ fn change(stream: &mut Stream, step: Step, on_group: u8) {
         // Sets the last id back, so that later entries have smaller ids than earlier ones had.
         Step::Range(..) if stream.is_empty() => stream.set_id(StreamId::MIN, None, None),
         Step::Range(..) => {}
+        Step::Rewind(count) => {
+            for _ in 0..count {
+                stream.delete(stream.last_entry_id().unwrap_or_default());
+            }
+            stream.set_id(stream.last_entry_id().unwrap_or_default(), None, None);
+        }
     }
     let (name, last) = ([on_group % 3], stream.last_id());
     match on_group / 3 {

@@ -59,7 +59,7 @@ impl Stream {
             }
             let goes_whole = match keep {
                 Keep::Last(count) => self.len - entries >= count,
-                Keep::From(id) => self.is_cold_before(place, id) || node.last_id(first) < id,
+                Keep::From(id) => self.ends_before(place, id) || node.last_id(first) < id,
             };
             if goes_whole {
                 show(first, node);
