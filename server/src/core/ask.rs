@@ -131,11 +131,11 @@ impl CoreContext {
     pub(crate) fn await_one<T: Send + 'static>(
         &mut self,
         core: ShardId,
-        task: impl Fn(&mut ServerCore) -> Option<T> + Clone + Send + 'static,
+        task: impl FnMut(&mut ServerCore) -> Option<T> + Clone + Send + 'static,
         then: impl FnOnce(&mut ServerCore, T) + 'static,
     ) {
         let copy_task = || -> Task {
-            let task = task.clone();
+            let mut task = task.clone();
             Box::new(move |core| Some(Box::new(task(core)?)))
         };
         let then: Then = Box::new(move |core, results| {

@@ -8,6 +8,7 @@ use super::primary::probes::Probes;
 use super::primary::wait::{OffsetRequest, ReplicaWaits};
 use super::replica::drain_old_primary::PendingTakeover;
 use super::replica::link::Followed;
+use super::replica::role::RoleRequests;
 use runtime::net::ConnId;
 
 /// The replicas and waiting clients of one core; on core 0 also the link to the primary.
@@ -33,6 +34,8 @@ pub(crate) struct CoreReplication {
     pub(super) heartbeat: Heartbeat,
     /// On core 0: the number of the last failover.
     pub(super) failover_attempt: u64,
+    /// On core 0: the order of the requests for a role that wait for the primary's stream.
+    pub(super) role_requests: RoleRequests,
     /// On core 0: the number of changes of role that have begun and not ended.
     pub(super) role_changes: usize,
     /// On core 0: the link to the primary.

@@ -240,6 +240,46 @@ fn a_promotion_is_refused_for_a_command_that_fails_in_its_backlog() {
 
 #[test]
 #[ignore = "starts processes"]
+fn requests_during_a_promotion_come_after_it_and_drop_none_of_its_backlog() {
+    const WRITES: usize = 20_000;
+    for (request, role) in [
+        ("CLIENT KILL TYPE master", "master"),
+        ("REPLICAOF 127.0.0.1 #", "slave"),
+    ] {
+        let server = Server::start(2);
+        let [mut client, mut promoter] = [(); 2].map(|()| connect(server.address()));
+        let mut primary = Primary::of(&mut client);
+        let request = request.replace('#', &replication(&mut client, "master_port"));
+        assert!(ask(&mut client, "CLIENT PAUSE 100000 WRITE").is_ok());
+        let before = count(&mut client, "replication", "slave_read_repl_offset");
+        let mut writes = stream("INCR n");
+        // Each change of a library waits for the commands before it, so the backlog takes many ticks.
+        writes.extend(stream("FUNCTION FLUSH"));
+        let writes = writes.repeat(WRITES);
+        primary.send(&writes);
+        until("the writes have arrived", || {
+            count(&mut client, "replication", "slave_read_repl_offset")
+                >= before + writes.len() as u64
+        });
+        std::thread::scope(|scope| {
+            scope.spawn(|| assert!(ask(&mut promoter, "REPLICAOF NO ONE").is_ok()));
+            until("the backlog has begun to run", || {
+                ask(&mut client, "GET n").number().is_some()
+            });
+            let reply = ask(&mut client, &request);
+            assert!(!matches!(reply, Reply::Error(_)), "{reply}");
+        });
+        assert_eq!(replication(&mut client, "role"), role, "{request}");
+        assert_eq!(
+            ask(&mut client, "GET n").number(),
+            Some(WRITES as i64),
+            "{request}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn a_known_command_that_fails_is_counted_and_follows_the_parameter() {
     let options = [
         "--replica-read-only",

@@ -767,7 +767,13 @@ pub(crate) fn kill_link(core: &mut ServerCore) -> bool {
     primary_event(core, peer, PeerEvent::Closed("killed".to_owned()));
     // The rest may have notices for a membership that has just ended.
     if let Some(followed) = &mut core.replication.followed {
-        followed.applying.forget_rest();
+        if followed.is_leaving {
+            // No next connection brings its writes again, so only the notices are dropped.
+            followed.applying.is_member &=
+                as_member(&core.context.process.replication, |_| ()).is_some();
+        } else {
+            followed.applying.forget_rest();
+        }
     }
     true
 }

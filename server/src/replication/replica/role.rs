@@ -58,6 +58,21 @@ enum RoleChange {
     Begun(Change),
 }
 
+/// Counts the requests for a role. They are decided in the order of their arrival, so that the last one holds.
+#[derive(Default)]
+pub(in crate::replication) struct RoleRequests {
+    arrived: u64,
+    decided: u64,
+}
+
+impl RoleRequests {
+    /// Returns the number of requests that arrived before this one.
+    fn take_ticket(&mut self) -> u64 {
+        self.arrived += 1;
+        self.arrived - 1
+    }
+}
+
 impl CoreReplication {
     /// On core 0, while all locks are held and nothing else runs: starts the new role.
     fn begin_role(&mut self, context: &mut CoreContext) {
@@ -163,11 +178,20 @@ pub(crate) fn change_role_then(
     waiting: Waiting,
     then: impl FnOnce(&mut ServerCore, Waiting) + 'static,
 ) {
+    let mut ticket = None;
     let begin = move |core: &mut ServerCore| {
-        let is_leaving = !follows_already(core, wanted.as_ref());
-        let followed = core.replication.followed.as_mut().filter(|_| is_leaving);
-        let is_ready = followed.is_none_or(|followed| followed.finish_stream());
-        is_ready.then(|| begin_requested_change(core, wanted.clone(), &from))
+        let ticket = *ticket.get_or_insert_with(|| core.replication.role_requests.take_ticket());
+        if ticket != core.replication.role_requests.decided {
+            return None;
+        }
+        if !follows_already(core, wanted.as_ref())
+            && let Some(followed) = &mut core.replication.followed
+            && !followed.finish_stream()
+        {
+            return None;
+        }
+        core.replication.role_requests.decided += 1;
+        Some(begin_requested_change(core, wanted.clone(), &from))
     };
     context.await_one(ShardId(0), begin, move |core, result| match result {
         RoleChange::Begun(change) => {
