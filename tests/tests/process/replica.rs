@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use darter_tests::real::crowd::{SetOnPanic, ask, connect, flush, number};
-use darter_tests::real::filling::{fill, say};
+use darter_tests::real::filling::{fill, say, settle};
 use darter_tests::real::replicas::{
     assert_same, count, expires, follow, info, until, until_linked,
 };
@@ -193,6 +193,49 @@ fn a_forced_failover_keeps_the_last_writes() {
     assert_eq!(info(&mut new, "replication", "role"), "master");
     assert_eq!(ask(&mut new, "DBSIZE").number(), Some(1000));
     assert_eq!(count(&mut new, "stats", "sync_partial_ok"), 1);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_failover_that_is_aborted_during_the_backlog_leaves_one_primary() {
+    const WRITES: i64 = 40_000;
+    let (primary, mut old) = start(false, 2);
+    let (replica, mut new) = start(false, 2);
+    follow(&mut new, primary.address());
+    assert!(ask(&mut new, "CLIENT PAUSE 600000 WRITE").is_ok());
+    for _ in 0..WRITES {
+        // Each change of a library waits for the commands before it, so the backlog takes many ticks.
+        old.queue("INCR n").queue("FUNCTION FLUSH");
+    }
+    settle(&mut old);
+    let port = replica.address().port();
+    assert!(
+        ask(
+            &mut old,
+            &format!("FAILOVER TO 127.0.0.1 {port} TIMEOUT 1 FORCE")
+        )
+        .is_ok()
+    );
+    until("the backlog has begun to run", || {
+        ask(&mut new, "GET n").number().is_some()
+    });
+    ask(&mut old, "FAILOVER ABORT");
+    until("the old primary has hung up, or has handed over", || {
+        [&mut old, &mut new]
+            .map(|server| info(server, "replication", "role"))
+            .contains(&"master".to_owned())
+    });
+    // An abort that comes with the last writes may leave two primaries, as in Redis.
+    let was_in_time = ask(&mut new, "GET n").number() < Some(WRITES);
+    assert!(ask(&mut new, "CLIENT UNPAUSE").is_ok());
+    if was_in_time {
+        assert!(ask(&mut old, "SET later 1").is_ok());
+        until("the replica has the later write", || {
+            ask(&mut new, "GET later").number().is_some()
+        });
+        assert_eq!(info(&mut new, "replication", "role"), "slave");
+        assert_eq!(ask(&mut new, "GET n").number(), Some(WRITES));
+    }
 }
 
 #[test]

@@ -24,6 +24,7 @@ use replication::primary::needs::REDIS_8_8;
 use replication::primary::{Product, ResyncRequest};
 use replication::{ReplicationId, ReplicationOffset};
 use runtime::net::ConnId;
+use runtime::net::socket::has_hung_up;
 use runtime::waiting::Waiting;
 use storage::replication::replica::following::ReplicationRole;
 
@@ -173,8 +174,10 @@ fn take_over(call: &mut Call<'_>, request: Option<ResyncRequest>) -> Done {
     let waiting = call.waiting;
     await_stream_end(&mut call.core.context, request.offset, move |core| {
         // The sender may have disconnected and given up the failover meanwhile. Then it is still the primary.
-        if core.context.connections.get(conn).is_some() {
-            change_role_then(&mut core.context, None, from.clone(), waiting, then);
+        match core.context.connections.get(conn) {
+            None => {}
+            Some(sender) if has_hung_up(sender.socket.descriptor) => core.kill(conn),
+            Some(_) => change_role_then(&mut core.context, None, from.clone(), waiting, then),
         }
     });
     Ok(Answered::Later)

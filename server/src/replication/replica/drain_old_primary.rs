@@ -2,8 +2,9 @@
 //!
 //! With FORCE, the old primary does not wait until this replica has acknowledged everything, so its last writes may still be in
 //! transit. It accepts no more writes and sends its final offset with PSYNC FAILOVER. This replica waits until the stream
-//! reaches that offset, or until no more data arrives.
+//! reaches that offset, or until no more data arrives, and then until it has run. The old primary may give up until then.
 
+use super::link::Followed;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
@@ -19,6 +20,8 @@ const TIMEOUT: i64 = 1000;
 pub(crate) struct PendingTakeover {
     up_to: ReplicationOffset,
     asked: SteadyMillis,
+    /// True once nothing more is expected.
+    has_arrived: bool,
     then: Box<dyn FnOnce(&mut ServerCore)>,
 }
 
@@ -35,7 +38,7 @@ impl CoreReplication {
     }
 }
 
-/// Runs `then` on this core as soon as the stream of the current primary has reached the offset `up_to`, or has stopped.
+/// Runs `then` on this core as soon as the stream of the current primary has run up to the offset `up_to`, or to its end.
 pub(crate) fn await_stream_end(
     context: &mut CoreContext,
     up_to: ReplicationOffset,
@@ -47,6 +50,7 @@ pub(crate) fn await_stream_end(
         core.replication.draining.push(PendingTakeover {
             up_to,
             asked: core.context.steady,
+            has_arrived: false,
             then: Box::new(tell),
         });
     };
@@ -58,8 +62,10 @@ pub(crate) fn finish_takeovers(core: &mut ServerCore) {
     if core.replication.draining.is_empty() {
         return;
     }
-    for takeover in std::mem::take(&mut core.replication.draining) {
-        match core.replication.has_arrived(&core.context, &takeover) {
+    for mut takeover in std::mem::take(&mut core.replication.draining) {
+        takeover.has_arrived |= core.replication.has_arrived(&core.context, &takeover);
+        let followed = core.replication.followed.as_deref_mut();
+        match takeover.has_arrived && followed.is_none_or(Followed::finish_stream) {
             true => (takeover.then)(core),
             false => core.replication.draining.push(takeover),
         }
