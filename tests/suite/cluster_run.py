@@ -34,6 +34,16 @@ LAGGING_REPLICA = [
     ("kill_instance redis 0", "kill_instance redis 0; R 10 config set masteruser {} masterauth {}"),
 ]
 
+# A test waits for new host names by comparing CLUSTER SLOTS, which omits replicas at offset 0. It then expects their names, too.
+NAMES_SET = "# Wait for everyone to agree about the state"
+NAMES_AWAITED = """for {set j 0} {$j < 8} {incr j} {
+        wait_for_condition 50 100 {
+            [regexp -all {host-[0-7]} [R $j cluster nodes]] == 8
+        } else {
+            fail "Node $j lacks a host name"
+        }
+    }"""
+
 
 class ClusterRun(InstancesRun):
     """A run of units in one mode."""
@@ -48,6 +58,7 @@ class ClusterRun(InstancesRun):
         for name in PUBLIC_NAMES:
             replace(units / name, [(".com", ".invalid")])
         replace(units / "05-slave-selection.tcl", LAGGING_REPLICA)
+        replace(units / "28-cluster-shards.tcl", [(NAMES_SET, NAMES_AWAITED)])
         procedures = self.folder / "cluster.tcl"
         text = tree.replaced(procedures, [(NEW_REPLICA, AWAITED_REPLICA)])
         # It is a link into the cache.
