@@ -1,7 +1,7 @@
 //! Decodes the basic elements of the RDB format: lengths, numbers and strings.
 //!
-//! Invariant: any beginning of valid data fails only with [`FaultKind::Truncated`]. Files are read in blocks that end anywhere,
-//! and every other fault refuses the file.
+//! Invariant: valid data that is cut off fails only with [`FaultKind::Truncated`]. Files are read in blocks that end anywhere,
+//! and only that fault makes the caller read another block.
 
 use std::borrow::Cow;
 
@@ -72,7 +72,7 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
-    /// Returns the next `count` bytes. This is the only place that reports missing data.
+    /// Returns the next `count` bytes without moving past them. This is the only place that reports missing data.
     fn peek(&mut self, count: usize) -> Result<&'a [u8], Fault> {
         self.bytes[self.at..].get(..count).ok_or_else(|| {
             self.wanted = self.at.saturating_add(count);

@@ -45,7 +45,7 @@ const COMMANDS: &[&str] = &[
     "FT.DICTADD dictionary# #",
 ];
 
-/// A file whose first block has the bytes of `first`.
+/// A file that makes the snapshot reader end its first block after `first`.
 struct TwoBlocks<'a> {
     first: &'a [u8],
     second: &'a [u8],
@@ -53,7 +53,7 @@ struct TwoBlocks<'a> {
 
 impl Read for TwoBlocks<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        // The reader fills its block until nothing comes, and asks again for the next one.
+        // A read of 0 bytes ends the current block. The snapshot reader reads on when it needs another block.
         if self.first.is_empty() {
             self.first = std::mem::take(&mut self.second);
             return Ok(0);
@@ -62,7 +62,7 @@ impl Read for TwoBlocks<'_> {
     }
 }
 
-/// What a caller gets of a record.
+/// A copy of a record, to compare after the reader has moved on. Only keys have a `value`.
 #[derive(PartialEq)]
 struct Seen {
     description: String,
@@ -91,7 +91,7 @@ fn records(file: &[u8], block_end: usize, splits: bool) -> Result<Vec<Seen>, Loa
     }
 }
 
-/// Returns the number of records.
+/// Checks that the file gives the same records wherever its first block ends. Returns the number of records.
 fn check_all_block_ends(file: &[u8], splits: bool) -> usize {
     let whole = records(file, file.len(), splits).expect("the file is valid");
     for end in MAGIC_BYTES..file.len() {

@@ -115,7 +115,7 @@ fn snapshots_are_exchanged_with_redis() {
     let _ = std::fs::remove_dir_all(&folder);
 }
 
-/// The names are nearly all of the file, so its blocks end within them.
+/// Key names make up nearly all of the snapshot, so the blocks in which it is read end within a name.
 #[test]
 #[ignore = "starts the server and redis-server"]
 fn keys_with_compressed_names_are_loaded_and_synced() {

@@ -70,10 +70,11 @@ fn xsetid(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let last = id(args.at(2))?;
-    // Redis 7.0 lets the last id go below a deleted one. Its streams and files, and our copies of them, record that state.
-    let deleted_limit = match context.caller().applies() {
-        true => StreamId::MAX,
-        false => last,
+    // Redis 7.0 lets the last id go below a deleted id. Refusing that from a primary or an AOF would lose the entries added later.
+    let deleted_limit = if context.caller().applies() {
+        StreamId::MAX
+    } else {
+        last
     };
     let (added, max_deleted) = options(args, deleted_limit)?;
     let mut guard = context

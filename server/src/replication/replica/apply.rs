@@ -127,7 +127,7 @@ impl Applying {
         self.has_input && self.refusal.is_none()
     }
 
-    /// True if all complete units that were received have run, or those before a refused one.
+    /// True if all complete units that were received have run. Units from a refused command on don't count, as they never run.
     pub(super) fn has_run_all(&self) -> bool {
         !self.is_behind() && self.has_submitted_all() && self.under_way.is_empty()
     }

@@ -2,7 +2,8 @@
 //!
 //! With FORCE, the old primary does not wait until this replica has acknowledged everything, so its last writes may still be in
 //! transit. It accepts no more writes and sends its final offset with PSYNC FAILOVER. This replica waits until the stream
-//! reaches that offset, or until no more data arrives, and then until it has run. The old primary may give up until then.
+//! reaches that offset, or until no more data arrives, and then until the received writes have run. Until then the old
+//! primary can still abort the failover.
 
 use super::link::Followed;
 use crate::core::ServerCore;
@@ -20,7 +21,8 @@ const TIMEOUT: i64 = 1000;
 pub(crate) struct PendingTakeover {
     up_to: ReplicationOffset,
     asked: SteadyMillis,
-    /// True once nothing more is expected.
+    /// True once the stream has reached `up_to` or has fallen silent. It is stored because the link then stops reading, which
+    /// restarts the time of silence.
     has_arrived: bool,
     then: Box<dyn FnOnce(&mut ServerCore)>,
 }

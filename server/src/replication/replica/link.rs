@@ -73,7 +73,8 @@ pub(crate) struct Followed {
     is_paused: bool,
     /// True if nothing could be applied in the last tick, for example because the disk is too slow.
     is_held: bool,
-    /// True while a change of role waits for the received writes. Nothing more is read, and only a snapshot holds them up.
+    /// True while a change of role waits for the received writes to run. The link reads no more from the primary, and applies
+    /// those writes even during CLIENT PAUSE.
     is_leaving: bool,
     /// Number of snapshots about to be cut. Nothing is applied while there are any.
     holds: usize,
@@ -130,8 +131,8 @@ impl Followed {
         self.applying.refusal.is_none()
     }
 
-    /// Has the received writes applied for a change of role. Returns true once they have run; until then it must be called in
-    /// each tick.
+    /// Stops reading from the primary, and lets the received writes run. Returns true once they have run. The caller must repeat
+    /// the call in each tick until then, or the link never reads again.
     pub(super) fn finish_stream(&mut self) -> bool {
         self.is_leaving = !self.applying.has_run_all();
         !self.is_leaving
@@ -258,7 +259,8 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
         || core.sessions.pause.what(core.context.steady).is_some()
         || core.context.process.storage.append_only.pressure.is_full();
     if followed.is_leaving && followed.holds == 0 {
-        // A new layout waits for the change of role, and that must not wait for the end of CLIENT PAUSE or for a disk.
+        // `is_held` is ignored, as CLIENT PAUSE or a full disk could delay a failover without end. The pause for a change of
+        // serving cores is overridden, as that change waits for the change of role.
         core.context.override_pause();
         apply_received(core, &mut followed);
     } else if !followed.is_held && (is_finishing || followed.link.state() == LinkState::Connected) {
@@ -768,7 +770,7 @@ pub(crate) fn kill_link(core: &mut ServerCore) -> bool {
     // The rest may have notices for a membership that has just ended.
     if let Some(followed) = &mut core.replication.followed {
         if followed.is_leaving {
-            // No next connection brings its writes again, so only the notices are dropped.
+            // The primary won't send these writes again, so they are kept. A former member only ignores the notices among them.
             followed.applying.is_member &=
                 as_member(&core.context.process.replication, |_| ()).is_some();
         } else {

@@ -58,7 +58,8 @@ enum RoleChange {
     Begun(Change),
 }
 
-/// Counts the requests for a role. They are decided in the order of their arrival, so that the last one holds.
+/// Counts the requests for a role. They are decided in the order of their arrival, so that the server ends in the role
+/// that was requested last.
 #[derive(Default)]
 pub(in crate::replication) struct RoleRequests {
     arrived: u64,
@@ -254,7 +255,7 @@ fn begin_requested_change(
     RoleChange::Begun(begin_role_change(core, wanted))
 }
 
-/// True if the link to this primary can stay. One that has stopped at a refused command is replaced.
+/// True if this server follows `wanted` already. False if the link has stopped at a refused command, so that REPLICAOF replaces it.
 fn follows_already(core: &ServerCore, wanted: Option<&Primary>) -> bool {
     let followed = core.replication.followed.as_deref();
     wanted.is_some()
