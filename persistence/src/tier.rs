@@ -9,6 +9,7 @@
 //! Entries that were delivered in one millisecond would be claimed in another order.
 
 use engine::keyspace::HashSeed;
+use engine::packed::listpack::{Backlens, has_room_for_ambiguous};
 use engine::tier::Codec;
 use engine::time::UnixMillis;
 use engine::value::Encoding;
@@ -117,12 +118,15 @@ impl<'a> Stored<'a> {
         })
     }
 
-    /// True if a snapshot of this version has the value in the same layout.
-    pub(crate) fn suits(&self, version: Version) -> bool {
+    /// True if a snapshot of this version, and with this form of listpacks, has the value in the same bytes.
+    pub(crate) fn suits(&self, version: Version, backlens: Backlens) -> bool {
         match self.layout {
             ValueType::HashListpackExPreGa => false,
             ValueType::HashMetadata => !version.is_valkey(),
-            ValueType::StreamListpacks2 => version == Version::V10,
+            ValueType::StreamListpacks2 => {
+                version == Version::V10
+                    && (backlens == Backlens::Shortest || !has_room_for_ambiguous(self.bytes.len()))
+            }
             layout => layout.since() <= version,
         }
     }

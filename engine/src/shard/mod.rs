@@ -44,7 +44,7 @@ pub use crate::keyspace::DbIndex;
 use crate::keyspace::database::Database;
 use crate::keyspace::database::Lookups;
 use crate::keyspace::key::{HashSeed, Key};
-use crate::keyspace::sizes::SizeCounts;
+use crate::keyspace::sizes::{SizeCounts, SizedType};
 use crate::limits::{AccessPolicy, Limits};
 use crate::order::ShardId;
 use crate::random::Random;
@@ -259,11 +259,11 @@ impl Shard {
             .any(Database::has_expiring_fields)
     }
 
-    /// True if a key of any database holds an array.
-    pub fn has_arrays(&mut self) -> bool {
+    /// True if a key of any database holds a value of this type.
+    pub fn has_any(&mut self, kind: SizedType) -> bool {
         self.databases
             .in_use_mut()
-            .any(|database| database.sizes().has_arrays())
+            .any(|database| database.sizes().has_any(kind))
     }
 
     /// See [`Database::sizes`].

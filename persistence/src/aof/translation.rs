@@ -250,6 +250,11 @@ impl Script {
             ValueRef::Json(document) => {
                 self.command(&[b"JSON.SET", key, b"$", &document.root.view().to_text()])
             }
+            ValueRef::Stream(stream) if stream.is_ambiguous() => {
+                let payload = payload::dump_portably(value.as_ref());
+                commands::restore_by_entries(&[b"RESTORE", key, b"0", &payload], self)
+                    .expect("the payload was just encoded");
+            }
             ValueRef::Stream(_)
             | ValueRef::VectorSet(_)
             | ValueRef::Paged(_)

@@ -52,12 +52,10 @@ fn dump(
                     series.forget_all();
                     Value::from(Contents::Series(series))
                 });
-            let version = Version(limits.rdb_version);
-            let payload = payload::dump_with(
+            let payload = payload::dump(
                 unrelated.as_ref().map_or(entry.value(), Value::as_ref),
-                version,
+                Version(limits.rdb_version),
                 limits.rdb_compression,
-                version.backlens_of_redis(),
             );
             if payload.len() >= SHARED_FROM && is_for_client && context.may_share_reply() {
                 context.shard().shared_reply = Some(payload.into());

@@ -8,6 +8,7 @@ use crate::rdb::reader::Reader;
 use crate::rdb::values::Maker;
 use crate::rdb::values::module;
 use crate::rdb::values::module::series::related_keys;
+use crate::snapshot::commands::{Commands, restore_by_entries};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -218,8 +219,8 @@ fn restore(
         return Err(BUSY_KEY);
     }
     let expiry = options.expiry(args.at(2), now)?;
-    let value = read(context, args.at(3))?;
-    if let (Value::Json(_), [_, stored @ ..]) = (&value, args.at(3))
+    let restored = read(context, args.at(3))?;
+    if let (Value::Json(_), [_, stored @ ..]) = (&restored.value, args.at(3))
         && let Some(warning) = crate::rdb::values::stored_rounding(key, ValueType::Module, stored)
     {
         context.shard().warn(|| warning);
@@ -232,16 +233,24 @@ fn restore(
         }
     } else {
         if context.log().is_read {
-            log_portably(context, args, &options, expiry, &value);
+            log_portably(context, args, &options, expiry, &restored);
         }
-        let parcel = Parcel::new(value, expiry).with_access(options.access(context.limits(), now));
+        let parcel =
+            Parcel::new(restored.value, expiry).with_access(options.access(context.limits(), now));
         context.install(key, parcel, Event::generic("restore"));
     }
     reply.ok();
     Ok(())
 }
 
-fn read(context: &mut ShardContext<'_>, payload: &[u8]) -> Result<Value, CommandError> {
+/// The value of a payload.
+struct Restored {
+    value: Value,
+    /// True if the payload has an ambiguous listpack, on which some replicas would crash.
+    was_ambiguous: bool,
+}
+
+fn read(context: &mut ShardContext<'_>, payload: &[u8]) -> Result<Restored, CommandError> {
     let limits = *context.limits();
     let check = match limits.skips_checksums {
         true => Check::Length,
@@ -253,9 +262,15 @@ fn read(context: &mut ShardContext<'_>, payload: &[u8]) -> Result<Value, Command
         seed: context.seed(),
         now: context.due_by(),
     };
-    payload::read_version(bytes, payload::version_of(payload), &mut maker).map_err(|fault| {
+    let mut reader = Reader::new(bytes);
+    let value = payload::read_from(&mut reader, payload::version_of(payload), &mut maker);
+    let value = value.map_err(|fault| {
         context.shard().warn(|| refusal(bytes, fault));
         BAD_VALUE
+    })?;
+    Ok(Restored {
+        value,
+        was_ambiguous: reader.has_read_ambiguous,
     })
 }
 
@@ -267,19 +282,22 @@ fn refusal(value: &[u8], fault: Fault) -> String {
 }
 
 /// Logs an absolute expiry, and a payload that all servers read. Redis and Valkey refuse each other's newer versions, even of a
-/// string, and have no common layout for the expiries of fields, so these become commands.
+/// string, and have no common layout for the expiries of fields, so these become commands. So do the entries of an
+/// ambiguous stream.
 fn log_portably(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     options: &RestoreOptions,
     expiry: Option<UnixMillis>,
-    value: &Value,
+    restored: &Restored,
 ) {
+    let value = &restored.value;
     let at = expiry
         .filter(|_| !options.is_absolute)
         .map(|at| at.0.to_string());
     let is_newer = payload::version_of(args.at(3)) > Some(Version::V11);
-    if at.is_none() && !is_newer {
+    let is_encoded_anew = is_newer || restored.was_ambiguous;
+    if at.is_none() && !is_encoded_anew {
         return;
     }
     let mut words: Vec<&[u8]> = args.iter().collect();
@@ -287,13 +305,17 @@ fn log_portably(
         words[2] = at.as_bytes();
         words.push(b"ABSTTL");
     }
-    let portable = is_newer.then(|| payload::dump_portably(value.as_ref()));
+    let portable = is_encoded_anew.then(|| payload::dump_portably(value.as_ref()));
     if let Some(payload) = &portable {
         words[3] = payload;
     }
+    if value.as_ref().is_ambiguous_stream() {
+        return restore_by_entries(&words, &mut Logged(context))
+            .expect("the payload was just encoded");
+    }
     context.log().instead(&words);
     if let Value::Hash(hash) = value
-        && is_newer
+        && is_encoded_anew
     {
         hash.for_each_timed(&mut |name, _, expiry| {
             let Some(at) = expiry else { return };
@@ -307,6 +329,19 @@ fn log_portably(
                 &name,
             ]);
         });
+    }
+}
+
+/// Logs commands instead of the running one.
+struct Logged<'a, 'b>(&'a mut ShardContext<'b>);
+
+impl Commands for Logged<'_, '_> {
+    fn wants(&self, _: &[u8]) -> bool {
+        true
+    }
+
+    fn put(&mut self, words: &[&[u8]]) {
+        self.0.log().instead(words);
     }
 }
 

@@ -17,8 +17,6 @@
 //!
 //! [`super::values`] describes the layouts of the values.
 
-use engine::packed::listpack::Backlens;
-
 /// Version of the format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version(pub u16);
@@ -42,15 +40,6 @@ impl Version {
     /// True for the versions of Valkey 9 and later, whose new types and opcodes differ from those of Redis.
     pub fn is_valkey(self) -> bool {
         self >= Version::VALKEY
-    }
-
-    /// The form of listpacks for the Redis that has introduced this version.
-    pub fn backlens_of_redis(self) -> Backlens {
-        if self >= Version::V14 {
-            Backlens::Shortest
-        } else {
-            Backlens::Padded
-        }
     }
 
     /// First bytes of a file of this version.

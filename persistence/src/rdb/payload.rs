@@ -13,13 +13,19 @@ use engine::value::{Value, ValueRef};
 /// Size of the version and the checksum in bytes.
 pub(crate) const FOOTER: usize = 10;
 
-/// Encodes a value, in `version` or the first later one that can represent it.
+/// Encodes a value, in `version` or the first later one that can represent it. An ambiguous stream gets the form and the version
+/// of Redis 8.8, so that all servers refuse it that would crash on it.
 pub fn dump(value: ValueRef<'_>, version: Version, compresses: bool) -> Vec<u8> {
-    dump_with(value, version, compresses, Backlens::Padded)
+    let version = if value.is_ambiguous_stream() {
+        Version::V14
+    } else {
+        version
+    };
+    dump_with(value, version, compresses, Backlens::Shortest)
 }
 
-/// As [`dump`], with listpacks in this form.
-pub(crate) fn dump_with(
+/// As [`dump`], for a reader that is known to need this form of listpacks.
+fn dump_with(
     value: ValueRef<'_>,
     version: Version,
     compresses: bool,
@@ -38,6 +44,7 @@ pub(crate) fn dump_with(
 }
 
 /// Encodes a value in the oldest version that is written and has its type. The expiries of a hash's fields are left out.
+/// The payload of an ambiguous stream must not leave this server, except through [`crate::snapshot::commands::restore_by_entries`].
 pub fn dump_portably(value: ValueRef<'_>) -> Vec<u8> {
     let mut payload = vec![0];
     let layout = values::write_within_version(
@@ -63,6 +70,16 @@ pub fn seal(mut payload: Vec<u8>, version: Version) -> Vec<u8> {
 /// Encodes the value of a payload for another version.
 pub fn convert(payload: &[u8], version: Version) -> Result<Vec<u8>, Fault> {
     Ok(dump(decode(payload)?.as_ref(), version, true))
+}
+
+/// Encodes the ambiguous stream of a payload for a server before Redis 8.8 that is known to need this form of listpacks. None for
+/// any other value, and for a stream with state that such a server would lose.
+pub fn convert_ambiguous(payload: &[u8], backlens: Backlens) -> Option<Vec<u8>> {
+    let value = decode(payload).ok()?;
+    let value = value.as_ref();
+    let is_whole = values::version_for(value, Version::V10) == Version::V10;
+    (value.is_ambiguous_stream() && is_whole)
+        .then(|| dump_with(value, Version::V10, true, backlens))
 }
 
 /// Decodes a payload for a caller that stores it in no shard.
@@ -150,17 +167,21 @@ pub fn read_version(
     version: Option<Version>,
     maker: &mut Maker<'_>,
 ) -> Result<Value, Fault> {
-    let mut reader = Reader::new(value);
+    read_from(&mut Reader::new(value), version, maker)
+}
+
+/// As [`read_version`], for a caller that keeps the reader.
+pub(crate) fn read_from(
+    reader: &mut Reader<'_>,
+    version: Option<Version>,
+    maker: &mut Maker<'_>,
+) -> Result<Value, Fault> {
     let fault = |code| Fault {
         kind: FaultKind::ValueType(code),
         offset: 0,
     };
     let code = reader.byte()?;
-    values::read(
-        layout_of(code, version).ok_or(fault(code))?,
-        &mut reader,
-        maker,
-    )
+    values::read(layout_of(code, version).ok_or(fault(code))?, reader, maker)
 }
 
 /// Returns the type that `code` stands for in a payload of this version; None if it is unknown.

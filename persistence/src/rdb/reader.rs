@@ -16,6 +16,8 @@ pub struct Reader<'a> {
     at: usize,
     /// End of the last read that failed because data was missing.
     wanted: usize,
+    /// True after a value with an [ambiguous](engine::packed::listpack::Listpack::is_ambiguous) listpack.
+    pub(crate) has_read_ambiguous: bool,
 }
 
 /// A length, or the encoding of a string that has none.
@@ -39,6 +41,7 @@ impl<'a> Reader<'a> {
             bytes,
             at: 0,
             wanted: 0,
+            has_read_ambiguous: false,
         }
     }
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::format::Version;
 use super::lzf;
 use engine::packed::element::Element;
-use engine::packed::listpack::Backlens;
+use engine::packed::listpack::{Backlens, Listpack};
 use engine::value::string::{IntBuffer, StringRef, parse_int};
 
 /// Strings up to this length are never compressed.
@@ -76,7 +76,7 @@ impl<'a> Writer<'a> {
             compresses,
             is_in_memory: false,
             postponed: None,
-            backlens: Backlens::Padded,
+            backlens: Backlens::Shortest,
         }
     }
 
@@ -86,14 +86,14 @@ impl<'a> Writer<'a> {
         self
     }
 
-    /// Chooses the form of listpacks.
+    /// Chooses the form of ambiguous elements, for a reader that is known. Otherwise they have the form of Redis 8.8.
     pub(crate) fn with_backlens(mut self, backlens: Backlens) -> Self {
         self.backlens = backlens;
         self
     }
 
     /// Writes the bytes of a listpack.
-    pub(super) fn listpack(&mut self, pack: &[u8]) {
+    pub(super) fn listpack(&mut self, pack: &Listpack) {
         self.string(&self.backlens.encode(pack));
     }
 

@@ -53,7 +53,7 @@ pub struct Encoding {
     pub postpones: bool,
     /// Usage data to store with each key.
     pub usage: Usage,
-    /// Form of the listpacks.
+    /// Form of the ambiguous elements of streams.
     pub backlens: Backlens,
 }
 
@@ -311,11 +311,7 @@ impl Encoding {
     /// Encodes an entry with a cold value, which is decoded only if the version needs another layout.
     fn write_cold(self, head: Head<'_>, stored: &Stored<'_>, draft: &mut Draft) -> Option<()> {
         let mut writer = self.writer(draft);
-        let may_change = !matches!(
-            stored.layout,
-            ValueType::String | ValueType::Module | ValueType::Array
-        ) && self.backlens.may_change(stored.bytes.len());
-        if may_change || !stored.suits(self.version) {
+        if !stored.suits(self.version, self.backlens) {
             let value = stored.value(HashSeed(0))?;
             write_head(
                 head,
@@ -388,7 +384,8 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
         let Some(stored) = Stored::parse(&bytes) else {
             return false;
         };
-        if stored.bytes.len() >= FULL && stored.suits(self.encoding.version) {
+        if stored.bytes.len() >= FULL && stored.suits(self.encoding.version, self.encoding.backlens)
+        {
             let (mut first, len) = (self.begin(), stored.bytes.len());
             write_head(
                 head,

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use engine::packed::listpack::Listpack;
+use engine::packed::listpack::{Listpack, has_room_for_ambiguous};
 use engine::resp::reply::{Protocol, ReplyWriter};
 
 use super::chunk::{Chunk, Part, Source};
@@ -78,9 +78,12 @@ fn whole_entries(bytes: &[u8], out: &mut impl Commands) -> Result<(), Fault> {
         let (head, start) = (Head::read(&mut reader)?, reader.offset());
         skip(head.layout, &mut reader)?;
         skip_appendices(head.layout, &mut reader)?;
-        match &bytes[start..reader.offset()] {
+        let value = &bytes[start..reader.offset()];
+        // No payload of an ambiguous stream suits all servers, but XADD does.
+        let may_be_ambiguous = head.layout.is_stream() && has_room_for_ambiguous(value.len());
+        match value {
             _ if !out.wants(&head.key) => {}
-            value if value.len() < LONG => head.restore(value.to_vec(), out),
+            value if value.len() < LONG && !may_be_ambiguous => head.restore(value.to_vec(), out),
             value => LongValue::new(head).take(value, true, out)?,
         }
     }
@@ -354,6 +357,23 @@ impl LongValue {
         self.rest.drain(..reader.offset());
         Ok(())
     }
+}
+
+/// Passes commands to `out` that have the effect of `restore`, a RESTORE with the [portable payload](payload::dump_portably) of a
+/// stream. The entries come by XADD, so that the commands suit all servers even if the stream is ambiguous.
+pub(crate) fn restore_by_entries(restore: &[&[u8]], out: &mut impl Commands) -> Result<(), Fault> {
+    let (key, whole) = (restore[1], restore[3]);
+    let stream = &payload::verify(whole, payload::Check::Length)?[1..];
+    let empty = payload::seal(
+        [&whole[..1], &without_entries(stream)?].concat(),
+        Version::V10,
+    );
+    out.put(&[&restore[..3], &[&empty[..]], &restore[4..]].concat());
+    let mut reader = Reader::new(stream);
+    for _ in 0..reader.number()? {
+        add_entries(key, &mut reader, out)?;
+    }
+    set_counters(key, &mut reader, out)
 }
 
 /// Removes the nodes of an encoded stream, and resets the eight numbers that follow them.

@@ -82,9 +82,11 @@ impl FromStr for Target {
         };
         let has_modules = !is_valkey && parts[0] >= 8;
         let backlens = if is_valkey {
-            Backlens::of_valkey(parts[0].into(), parts.get(1).copied().unwrap_or(0).into())
+            Backlens::of_valkey(number.as_bytes())
+        } else if version >= Version::V14 {
+            Backlens::Shortest
         } else {
-            version.backlens_of_redis()
+            Backlens::Padded
         };
         Ok(Target {
             version,

@@ -37,9 +37,6 @@ pub fn introduce(
         b"capa" if value.eq_ignore_ascii_case(b"eof") => introduction.knows_eof = true,
         b"capa" if value.eq_ignore_ascii_case(b"psync2") => introduction.knows_psync2 = true,
         b"capa" if value.eq_ignore_ascii_case(b"darter") => introduction.product = Product::Darter,
-        b"capa" if value.eq_ignore_ascii_case(b"rdb-channel-repl") => {
-            introduction.is_redis_8 = true
-        }
         // Capabilities that this server does not use are ignored.
         b"capa" => {
             introduction.holding = Holding::parse(value).unwrap_or(introduction.holding);
@@ -47,12 +44,9 @@ pub fn introduce(
                 AofPosition::from_capability(value).or(introduction.aof_position);
         }
         b"version" => {
-            let mut numbers = value
-                .split(|byte| *byte == b'.')
-                .map_while(|part| integer(part).ok());
-            let [major, minor] = [(); 2].map(|()| numbers.next().unwrap_or(0));
-            introduction.backlens = Backlens::of_valkey(major, minor);
-            let product = match major {
+            introduction.backlens = Some(Backlens::of_valkey(value));
+            let major = value.split(|byte| *byte == b'.').next().unwrap_or_default();
+            let product = match integer(major).unwrap_or(0) {
                 9.. => Product::Valkey,
                 _ => Product::Valkey8,
             };

@@ -58,8 +58,8 @@ pub struct SnapshotForm {
     pub content: Content,
     /// True for Valkey's layout.
     pub is_for_valkey: bool,
-    /// Form of the listpacks.
-    pub backlens: Backlens,
+    /// Form of the listpacks, if the reader is known to need one.
+    pub backlens: Option<Backlens>,
 }
 
 /// Properties that a replica reported by REPLCONF before PSYNC.
@@ -81,10 +81,8 @@ pub struct Introduction {
     pub content: Content,
     /// Kind of server.
     pub product: Product,
-    /// True for Redis 8.0 and later (`capa rdb-channel-repl`). Redis reports no version.
-    pub is_redis_8: bool,
-    /// Form of the listpacks that it reads.
-    pub backlens: Backlens,
+    /// Form of the listpacks that it reads. Valkey reports its version, and Redis is asked if the data needs that.
+    pub backlens: Option<Backlens>,
     /// True if it used SYNC: it gets neither ID nor offset, and sends no acknowledgements.
     pub is_mute: bool,
     /// Data that it has.
@@ -102,11 +100,9 @@ impl Introduction {
             content: self.content,
             is_for_valkey: self.product == Product::Valkey && self.knows_eof,
             // Another form is sent without a file.
-            backlens: if self.knows_eof {
-                self.backlens
-            } else {
-                Backlens::Padded
-            },
+            backlens: self
+                .backlens
+                .filter(|_| self.knows_eof && self.product != Product::Darter),
         }
     }
 

@@ -275,7 +275,9 @@ fn snapshot_header(
         Content::Nothing | Content::Functions => schema::WordLists::default(),
     };
     Header {
-        version: transfer.cut().version(job.version(&context.settings)),
+        version: transfer
+            .cut()
+            .version(job.version(&context.settings), job.form.backlens),
         aux,
         functions,
         indexes: transfer

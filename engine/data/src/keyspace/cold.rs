@@ -51,7 +51,13 @@ pub struct Outline {
     pub encoding: Encoding,
     /// Bytes of a string, or elements of a collection.
     pub len: usize,
+    /// See [`ValueRef::is_ambiguous_stream`].
+    pub(super) is_ambiguous_stream: bool,
 }
+
+/// First byte of the outline of an ambiguous stream. In other outlines that byte is made of the type and the encoding.
+const AMBIGUOUS_STREAM: u8 = u8::MAX;
+const _: () = assert!(Type::ALL.len() * Encoding::ALL.len() <= AMBIGUOUS_STREAM as usize);
 
 impl Outline {
     /// Invariant: the length fits 32 bits.
@@ -59,6 +65,9 @@ impl Outline {
         let len = u32::try_from(self.len).expect("longer values stay as they are");
         let shape = self.value_type as usize * Encoding::ALL.len() + self.encoding as usize;
         let mut bytes = [shape as u8; OUTLINE_BYTES];
+        if self.is_ambiguous_stream {
+            bytes[0] = AMBIGUOUS_STREAM;
+        }
         bytes[1..].copy_from_slice(&len.to_le_bytes());
         bytes
     }
@@ -68,10 +77,20 @@ impl Outline {
         let [shape, len @ ..] = *bytes
             .first_chunk::<OUTLINE_BYTES>()
             .expect("an outline was written");
+        let is_ambiguous_stream = shape == AMBIGUOUS_STREAM;
+        let (value_type, encoding) = if is_ambiguous_stream {
+            (Type::Stream, Encoding::Stream)
+        } else {
+            (
+                Type::ALL[usize::from(shape) / Encoding::ALL.len()],
+                Encoding::ALL[usize::from(shape) % Encoding::ALL.len()],
+            )
+        };
         Outline {
-            value_type: Type::ALL[usize::from(shape) / Encoding::ALL.len()],
-            encoding: Encoding::ALL[usize::from(shape) % Encoding::ALL.len()],
+            value_type,
+            encoding,
             len: u32::from_le_bytes(len) as usize,
+            is_ambiguous_stream,
         }
     }
 
@@ -86,6 +105,7 @@ impl Outline {
             value_type: value.value_type(),
             encoding: value.encoding(),
             len,
+            is_ambiguous_stream: value.is_ambiguous_stream(),
         }
     }
 }

@@ -23,12 +23,14 @@ pub enum SizedType {
     ExpiringHash,
     /// Arrays, whose size counts as 0. The version of a snapshot depends on whether there are any.
     Array,
+    /// Streams with ambiguous elements, whose size counts as 0. The version of a snapshot depends on these, too.
+    AmbiguousStream,
     /// All other types, whose size counts as 0.
     Other,
 }
 
 /// Number of classes for each power of two.
-const TYPES: usize = 8;
+const TYPES: usize = 9;
 
 /// A type, and the number of bits of a size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +61,9 @@ impl SizeClass {
             Type::SortedSet => SizedType::SortedSet,
             Type::Hash => of_hash(entry.stored_alarm().is_some()),
             Type::Array => return SizeClass::new(SizedType::Array, 0),
+            Type::Stream if outline.is_ambiguous_stream => {
+                return SizeClass::new(SizedType::AmbiguousStream, 0);
+            }
             Type::Stream
             | Type::Json
             | Type::Bloom
@@ -86,6 +91,7 @@ impl SizeClass {
             ValueRef::SortedSet(set) => SizeClass::new(SizedType::SortedSet, set.len()),
             ValueRef::Hash(hash) => SizeClass::new(of_hash(hash.has_expiries()), hash.len()),
             value if value.value_type() == Type::Array => SizeClass::new(SizedType::Array, 0),
+            value if value.is_ambiguous_stream() => SizeClass::new(SizedType::AmbiguousStream, 0),
             _ => SizeClass::new(SizedType::Other, 0),
         }
     }
@@ -130,9 +136,9 @@ impl SizeCounts {
         })
     }
 
-    /// True if a key holds an array.
-    pub fn has_arrays(&self) -> bool {
-        self.histogram(&[SizedType::Array]).any(|keys| keys > 0)
+    /// True if a key holds a value of this type.
+    pub fn has_any(&self, kind: SizedType) -> bool {
+        self.histogram(&[kind]).any(|keys| keys > 0)
     }
 
     pub(super) fn is_zero(&self) -> bool {

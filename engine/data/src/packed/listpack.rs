@@ -21,7 +21,7 @@ mod edit;
 mod search;
 mod validate;
 
-pub use backlens::Backlens;
+pub use backlens::{Backlens, has_room_for_ambiguous, is_ambiguous};
 pub(crate) use search::MANY_SEARCHES;
 pub use search::{Finder, searches_to_prepare};
 

@@ -17,7 +17,7 @@ mod quicklist;
 use super::collection::Collection;
 use crate::defrag::Mover;
 use crate::packed::element::{Element, Wanted};
-use crate::packed::listpack::Listpack;
+use crate::packed::listpack::{Listpack, is_ambiguous};
 use crate::table::past::PastReads;
 use crate::thin::ThinBox;
 use crate::value::Encoding;
@@ -122,6 +122,15 @@ impl List {
         }
     }
 
+    /// Returns the form to which `element` can be added. An ambiguous element needs a node of its own.
+    #[inline]
+    fn form_for(&mut self, element: &[u8]) -> &mut Form {
+        if is_ambiguous(element.len()) {
+            self.make_quick();
+        }
+        &mut self.0
+    }
+
     fn of_quick(quick: Quicklist, is_packed: impl Fn(&Listpack) -> bool) -> List {
         match quick.into_listpack(is_packed) {
             Ok(pack) => List(Form::Packed(pack)),
@@ -193,7 +202,7 @@ impl List {
     /// Adds an element at an end. [`List::make_room`] must be called before.
     #[inline]
     pub fn push(&mut self, end: End, element: &[u8], limit: NodeLimit) {
-        match (&mut self.0, end) {
+        match (self.form_for(element), end) {
             (Form::Packed(pack), End::Front) => pack.push_front(element),
             (Form::Packed(pack), End::Back) => pack.push_back(element),
             (Form::Quick(quick), end) => quick.push(end, element, limit),
@@ -294,7 +303,7 @@ impl List {
     /// Replaces the element at `index`. Returns true if there is one. [`List::make_room`] must be called before,
     /// [`List::settle`] afterwards.
     pub fn set(&mut self, index: usize, element: &[u8], limit: NodeLimit) -> bool {
-        match &mut self.0 {
+        match self.form_for(element) {
             Form::Packed(pack) => {
                 let cursor = pack.seek(index);
                 if let Some(cursor) = cursor {
@@ -309,7 +318,7 @@ impl List {
     /// Inserts an element before or after the first one that equals `pivot`. Returns true if there is one.
     /// [`List::make_room`] must be called before.
     pub fn insert(&mut self, side: Side, pivot: &[u8], element: &[u8], limit: NodeLimit) -> bool {
-        match &mut self.0 {
+        match self.form_for(element) {
             Form::Packed(pack) => {
                 let Some(cursor) = pack.find(pivot, 0) else {
                     return false;

@@ -44,6 +44,12 @@ const SMALL: usize = 64;
 const SMALL_BYTES: usize = 64 << 10;
 
 impl ValueRef<'_> {
+    /// True for a stream that [is ambiguous](stream::Stream::is_ambiguous).
+    #[inline]
+    pub fn is_ambiguous_stream(self) -> bool {
+        matches!(self, ValueRef::Stream(stream) if stream.is_ambiguous())
+    }
+
     /// True if freeing or copying the value takes noticeable time.
     #[inline]
     pub fn is_large(&self) -> bool {

@@ -36,6 +36,7 @@ use super::collection::Collection;
 use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::memory::{Allocated, Summed};
+use crate::packed::listpack::{has_room_for_ambiguous, is_ambiguous};
 use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
 use crate::time::UnixMillis;
@@ -67,6 +68,9 @@ pub struct Stream {
     past: KeptPast,
     /// True if a node is or was cold.
     may_have_pieces: bool,
+    /// Greatest first id of a node that has had an ambiguous element; 0-0 if no node has. Streams lose their oldest nodes first,
+    /// so one id tells when the last of these nodes is gone.
+    ambiguous_until: StreamId,
 }
 
 /// Requested id of a new entry.
@@ -158,16 +162,25 @@ impl Stream {
         if bytes > LARGEST_NODE {
             return Err(AddError::TooLarge);
         }
-        match self.open_node(bytes, limits) {
+        let has_ambiguous = has_room_for_ambiguous(bytes as usize)
+            && pairs
+                .clone()
+                .any(|(field, value)| is_ambiguous(field.len()) || is_ambiguous(value.len()));
+        let first = match self.open_node(bytes, limits) {
             Some(place) => {
                 let first = self.nodes.at(place).0;
                 self.note_node(first);
                 self.nodes.at_mut(place).append(first, id, pairs);
+                first
             }
             None => {
                 self.note_node(id);
                 self.nodes.insert(id, Node::new(pairs));
+                id
             }
+        };
+        if has_ambiguous {
+            self.note_ambiguous_node(first);
         }
         self.len += 1;
         self.entries_added += 1;
@@ -176,6 +189,17 @@ impl Stream {
             self.first_id = id;
         }
         Ok(id)
+    }
+
+    fn note_ambiguous_node(&mut self, first: StreamId) {
+        self.ambiguous_until = self.ambiguous_until.max(first).max(StreamId::new(0, 1));
+    }
+
+    /// True if a node may be [ambiguous](crate::packed::listpack::Listpack::is_ambiguous). Then no encoding of the stream suits all
+    /// releases of Redis and Valkey.
+    #[inline]
+    pub fn is_ambiguous(&self) -> bool {
+        self.ambiguous_until != StreamId::MIN && self.oldest_node() <= self.ambiguous_until
     }
 
     /// Returns the last node if an entry of `bytes` bytes fits into it. Otherwise frees the node's unused capacity.

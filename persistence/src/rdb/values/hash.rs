@@ -17,7 +17,9 @@
 use engine::value::Encoding;
 use std::borrow::Cow;
 
-use super::{Fault, FaultKind, Listpack, Maker, Reader, ValueType, Version, Writer, listpack};
+use super::{
+    Fault, FaultKind, Listpack, Maker, Reader, ValueType, Version, Writer, is_portable, listpack,
+};
 use crate::rdb::{ziplist, zipmap};
 use engine::packed::element::Element;
 use engine::time::UnixMillis;
@@ -27,6 +29,7 @@ use engine::value::hash::{Hash, LATEST_EXPIRY, NewExpiry, Rules};
 /// Layout of a hash. If none of its fields expires any more, it is the layout without expiries.
 pub(super) fn layout(hash: &Hash, version: Version) -> ValueType {
     match hash.encoding() {
+        _ if !is_portable(hash.listpack()) => table_layout(hash.next_expiry(), version),
         Encoding::Listpack => ValueType::HashListpack,
         Encoding::ListpackEx if hash.has_expiries() && !version.is_valkey() => {
             ValueType::HashListpackEx
@@ -47,10 +50,10 @@ pub(super) fn table_layout(next_expiry: Option<UnixMillis>, version: Version) ->
 pub(super) fn write(hash: &Hash, writer: &mut Writer<'_>) {
     let least = hash.next_expiry().map_or(0, |at| at.0);
     match (layout(hash, writer.version()), hash.listpack()) {
-        (ValueType::HashListpack, Some(pack)) => writer.listpack(pack.bytes()),
+        (ValueType::HashListpack, Some(pack)) => writer.listpack(pack),
         (ValueType::HashListpackEx, Some(pack)) => {
             writer.millis(least);
-            writer.listpack(pack.bytes());
+            writer.listpack(pack);
         }
         _ => {
             let least = write_least(hash.next_expiry(), writer);

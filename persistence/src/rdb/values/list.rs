@@ -27,7 +27,7 @@ pub(super) fn write_node(node: NodeRef<'_>, writer: &mut Writer<'_>) {
         }
         NodeRef::Packed(pack) => {
             writer.number(PACKED);
-            writer.listpack(pack.bytes());
+            writer.listpack(pack);
         }
     }
 }

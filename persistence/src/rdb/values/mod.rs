@@ -183,8 +183,15 @@ fn kept<T: Collection>(collection: T, empty: Fault) -> Result<Value, Fault> {
     }
 }
 
+/// True if a value has a listpack that each release of Redis and Valkey reads. Other values are written element by element.
+fn is_portable(pack: Option<&Listpack>) -> bool {
+    pack.is_some_and(|pack| !pack.is_ambiguous())
+}
+
 /// Reads a string that contains a listpack.
 fn listpack(reader: &mut Reader<'_>) -> Result<Listpack, Fault> {
     let fault = reader.fault(FaultKind::Listpack);
-    Listpack::from_bytes(reader.string()?.into_owned()).ok_or(fault)
+    let pack = Listpack::from_bytes(reader.string()?.into_owned()).ok_or(fault)?;
+    reader.has_read_ambiguous |= pack.is_ambiguous();
+    Ok(pack)
 }

@@ -8,7 +8,7 @@
 //!
 //! Versions before 11 have no `SetListpack`: such a set is written as `Set`.
 
-use super::{Fault, FaultKind, Maker, Reader, ValueType, Version, Writer, listpack};
+use super::{Fault, FaultKind, Maker, Reader, ValueType, Version, Writer, is_portable, listpack};
 use engine::packed::intset::Intset;
 use engine::value::collection::Collection;
 use engine::value::set::Set;
@@ -16,7 +16,7 @@ use engine::value::set::Set;
 pub(super) fn layout(set: &Set, version: Version) -> ValueType {
     if set.intset().is_some() {
         ValueType::SetIntset
-    } else if set.listpack().is_some() && version >= ValueType::SetListpack.since() {
+    } else if is_portable(set.listpack()) && version >= ValueType::SetListpack.since() {
         ValueType::SetListpack
     } else {
         ValueType::Set
@@ -26,7 +26,7 @@ pub(super) fn layout(set: &Set, version: Version) -> ValueType {
 pub(super) fn write(set: &Set, writer: &mut Writer<'_>) {
     match (layout(set, writer.version()), set.intset(), set.listpack()) {
         (ValueType::SetIntset, Some(ints), _) => writer.string(ints.bytes()),
-        (ValueType::SetListpack, _, Some(pack)) => writer.listpack(pack.bytes()),
+        (ValueType::SetListpack, _, Some(pack)) => writer.listpack(pack),
         _ => {
             writer.number(set.len() as u64);
             set.iter().for_each(|member| writer.element(member));

@@ -7,7 +7,7 @@
 //! SortedSet            members | member | length u8, score's text | ..           253 is nan, 254 inf, 255 -inf
 //! ```
 
-use super::{Fault, FaultKind, Maker, Reader, ValueType, Writer, listpack};
+use super::{Fault, FaultKind, Maker, Reader, ValueType, Writer, is_portable, listpack};
 use crate::rdb::ziplist;
 use engine::packed::element::Element;
 use engine::packed::listpack::Listpack;
@@ -16,15 +16,17 @@ use engine::value::sorted_set::{Draft, SortedSet};
 use engine::value::string::float::parse_float;
 
 pub(super) fn layout(sorted_set: &SortedSet) -> ValueType {
-    match sorted_set.listpack() {
-        Some(_) => ValueType::SortedSetListpack,
-        None => ValueType::SortedSet2,
+    if is_portable(sorted_set.listpack()) {
+        ValueType::SortedSetListpack
+    } else {
+        ValueType::SortedSet2
     }
 }
 
 pub(super) fn write(sorted_set: &SortedSet, writer: &mut Writer<'_>) {
-    if let Some(pack) = sorted_set.listpack() {
-        return writer.listpack(pack.bytes());
+    if let (ValueType::SortedSetListpack, Some(pack)) = (layout(sorted_set), sorted_set.listpack())
+    {
+        return writer.listpack(pack);
     }
     writer.number(sorted_set.len() as u64);
     for (member, score) in sorted_set.walk_back(0..sorted_set.len()) {

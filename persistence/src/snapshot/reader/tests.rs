@@ -76,7 +76,7 @@ fn begin_snapshot(shard: &mut Shard, compresses: bool) -> Chunks {
         compresses,
         postpones: true,
         usage: Usage::None,
-        backlens: Backlens::Padded,
+        backlens: Backlens::Shortest,
     };
     shard.begin_snapshot(|db| {
         let source = Source {

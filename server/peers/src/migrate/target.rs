@@ -7,6 +7,7 @@ use crate::resolve::resolve;
 use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use engine::command::error::CommandError;
+use engine::packed::listpack::Backlens;
 use engine::resp::elements::{bulk, integer};
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::time::UnixMillis;
@@ -17,7 +18,7 @@ use runtime::clock::unix_now;
 use std::io::{self, BufWriter, ErrorKind, Write};
 use tls::Certificates;
 
-/// Limits of a reply. Every valid one is a single line.
+/// Limits of a reply. Every valid one is a single line or string.
 const LIMITS: ValueLimits = ValueLimits {
     depth: 0,
     elements: 0,
@@ -219,20 +220,57 @@ impl Link {
         if let Err(error) = self.send(parcels, is_asking) {
             return delivery.fail(lost(Act::Writing, &self.address)(error));
         }
-        let mut converted = Vec::new();
+        let mut too_new = Vec::new();
         for parcel in parcels {
             match self.reply() {
                 Ok(Ok(())) => delivery.taken.push(parcel.number),
-                Ok(Err(refusal)) => match parcel.for_valkey(&refusal) {
-                    Some(parcel) => converted.push(parcel),
-                    None => delivery.fail(refusal),
-                },
+                Ok(Err(Failure::Refused(why))) if why.starts_with("ERR DUMP payload version") => {
+                    too_new.push((parcel, Failure::Refused(why)));
+                }
+                Ok(Err(refusal)) => delivery.fail(refusal),
+                Err(loss) => return delivery.fail(loss),
+            }
+        }
+        let mut converted = Vec::new();
+        for (parcel, refusal) in too_new {
+            match self.convert(parcel) {
+                Ok(Some(parcel)) => converted.push(parcel),
+                Ok(None) => delivery.fail(refusal),
                 Err(loss) => return delivery.fail(loss),
             }
         }
         if !converted.is_empty() {
             self.hand_over(&converted, is_asking, delivery);
         }
+    }
+
+    /// Encodes a value anew whose version the target has refused. None if no other encoding keeps all of the value.
+    fn convert(&mut self, parcel: &Parcel) -> Result<Option<Parcel>, Failure> {
+        let own = bulk(&parcel.dumped).unwrap_or_default();
+        let converted = match payload::version_of(own) {
+            // Valkey has its own layout for hash fields that expire.
+            Some(Version::V12) => payload::convert(own, Version::VALKEY).ok(),
+            Some(Version::V14) => self
+                .backlens()?
+                .and_then(|backlens| payload::convert_ambiguous(own, backlens)),
+            _ => None,
+        };
+        Ok(converted.map(|payload| parcel.with_payload(&payload)))
+    }
+
+    /// The form of listpacks that the target reads, given that it is no Redis 8.8 or later. None if it does not tell.
+    fn backlens(&mut self) -> Result<Option<Backlens>, Failure> {
+        let mut request = Vec::new();
+        encode(&[b"INFO", b"server"], &mut request);
+        let sent = self.peer.write_all(&request);
+        sent.map_err(lost(Act::Writing, &self.address))?;
+        let reply = self.peer.reply();
+        let Value::Bulk(info) = reply.map_err(lost(Act::Reading, &self.address))? else {
+            return Ok(None);
+        };
+        let mut lines = info.split(|byte| *byte == b'\n');
+        let valkey = lines.find_map(|line| line.strip_prefix(b"valkey_version:"));
+        Ok(Some(valkey.map_or(Backlens::Padded, Backlens::of_valkey)))
     }
 
     fn send(&mut self, parcels: &[Parcel], is_asking: bool) -> io::Result<()> {
@@ -283,20 +321,14 @@ impl Parcel {
         parcels
     }
 
-    /// The same hash with expiring fields in Valkey's layout, if the target has refused that of Redis.
-    fn for_valkey(&self, refusal: &Failure) -> Option<Parcel> {
-        let is_foreign =
-            matches!(refusal, Failure::Refused(why) if why.starts_with("ERR DUMP payload version"));
-        let own = bulk(&self.dumped)
-            .filter(|own| is_foreign && payload::version_of(own) == Some(Version::V12))?;
+    fn with_payload(&self, payload: &[u8]) -> Parcel {
         let mut dumped = Vec::new();
-        ReplyWriter::new(&mut dumped, Protocol::Resp2)
-            .bulk(&payload::convert(own, Version::VALKEY).ok()?);
-        Some(Parcel {
+        ReplyWriter::new(&mut dumped, Protocol::Resp2).bulk(payload);
+        Parcel {
             key: self.key.clone(),
             dumped,
             ..*self
-        })
+        }
     }
 
     /// Writes a RESTORE request. The remaining time to live is computed here, so that the time before the request counts.

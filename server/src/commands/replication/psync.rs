@@ -17,9 +17,9 @@ use engine::command::number::integer;
 use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
+use engine::keyspace::sizes::SizedType;
 use engine::packed::listpack::Backlens;
 use engine::resp::reply::ReplyWriter;
-use persistence::rdb::format::Version;
 use replication::primary::needs::REDIS_8_8;
 use replication::primary::{Product, ResyncRequest};
 use replication::{ReplicationId, ReplicationOffset};
@@ -76,42 +76,66 @@ fn psync(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
         tracing::warn!(peer = %call.connection.socket.peer, "Failover request received for replid {name}.");
         return take_over(call, request);
     }
-    if needs_version_of_replica(call) {
-        return begin_after_probe(call, request);
+    if may_ask_for_version(call) {
+        return begin_after_census(call, request);
     }
     begin(call.core, call.connection, request, false)
 }
 
-/// True if the replica may be Redis 8.8, and `rdb-version` does not already choose the listpacks for it.
-fn needs_version_of_replica(call: &mut Call<'_>) -> bool {
-    let settings = &call.core.context.settings;
-    let is_open = Version(settings.snapshot.rdb_version).backlens_of_redis() == Backlens::Padded;
-    let may_ask = settings.replication.check_commands;
+/// True for a Redis that can be asked which listpacks it reads. It does not report its version by itself.
+fn may_ask_for_version(call: &mut Call<'_>) -> bool {
+    let may_ask = call.core.context.settings.replication.check_commands;
     let is_new = !call.connection.is_replica();
     let introduction = call.connection.replication.introduction();
-    is_open && may_ask && is_new && introduction.is_redis_8 && introduction.port != 0
+    let is_redis = introduction.product == Product::Redis && introduction.knows_eof;
+    may_ask && is_new && is_redis && introduction.port != 0
 }
 
-/// Redis 8.8 can crash on the listpacks that earlier versions need.
-fn begin_after_probe(call: &mut Call<'_>, request: Option<ResyncRequest>) -> Done {
+/// The version of a Redis matters only if a stream is ambiguous, so the shards are asked before the replica is.
+fn begin_after_census(call: &mut Call<'_>, request: Option<ResyncRequest>) -> Done {
     note_address(call.connection);
     let (conn, waiting) = (call.connection.conn, call.waiting);
+    let has_ambiguous_stream = |core: &mut ServerCore| {
+        let shard = core.context.engine.shard();
+        shard.has_any(SizedType::AmbiguousStream)
+    };
+    call.core
+        .context
+        .ask_each(has_ambiguous_stream, move |core, answers| {
+            if answers.contains(&true) {
+                begin_after_probe(core, conn, waiting, request);
+            } else {
+                begin_late(core, conn, waiting, request);
+            }
+        });
+    Ok(Answered::Later)
+}
+
+fn begin_after_probe(
+    core: &mut ServerCore,
+    conn: ConnId,
+    waiting: Waiting,
+    request: Option<ResyncRequest>,
+) {
     let then = move |core: &mut ServerCore, is_8_8: Result<bool, String>| {
         if let Some(connection) = core.context.connections.get_mut(conn) {
             let introduction = connection.replication.introduction();
             let name = introduction.name();
             match is_8_8 {
-                Ok(true) => introduction.backlens = Backlens::Shortest,
-                Ok(false) => {}
+                Ok(true) => {}
+                Ok(false) => introduction.backlens = Some(Backlens::Padded),
                 Err(why) => tracing::warn!(
-                    peer = %name, "Replica {name} can't be asked for its version ({why}). If it is Redis 8.8 or later, set rdb-version 14"
+                    peer = %name, "Replica {name} can't be asked for its version ({why}). A stream needs another encoding for Redis 8.8 than for earlier versions, so these will refuse the snapshot"
                 ),
             }
         }
         begin_late(core, conn, waiting, request);
     };
-    probe_before_sync(call.core, call.connection, REDIS_8_8, then);
-    Ok(Answered::Later)
+    let Some(mut connection) = core.context.connections.take(conn) else {
+        return begin_late(core, conn, waiting, request);
+    };
+    probe_before_sync(core, &mut connection, REDIS_8_8, then);
+    core.context.connections.put(connection);
 }
 
 /// Continues a PSYNC that has waited, unless its sender has left.
@@ -206,17 +230,7 @@ fn begin(
         ));
     }
     note_address(connection);
-    let introduction = connection.replication.introduction();
-    introduction.is_mute = is_mute;
-    // Redis does not report its version. Tools keep the snapshot, which an earlier Darter may have to load.
-    if introduction.product == Product::Redis
-        && introduction.backlens == Backlens::Padded
-        && !introduction.wants_snapshot_only
-        && !introduction.is_observer
-    {
-        introduction.backlens =
-            Version(core.context.settings.snapshot.rdb_version).backlens_of_redis();
-    }
+    connection.replication.introduction().is_mute = is_mute;
     admit_member(core, connection, request)?;
     Ok(Answered::Nothing)
 }

@@ -1,4 +1,4 @@
-//! Asks a Redis or Valkey replica whether it has a command: before its sync, to choose the form of the snapshot, and before a
+//! Asks a Redis or Valkey replica whether it has a command: before the sync of an ambiguous stream, to choose its form, and before a
 //! write that needs the command, to drop the replica if it has not.
 //!
 //! The handshake shows neither the version of a Redis nor any modules. So a *probe* connects to the

@@ -6,6 +6,7 @@ use config::Settings;
 use config::topic::memory::EvictionPolicy;
 use engine::effect::readers::Reader;
 use engine::order::{Exclusive, ShardId};
+use engine::packed::listpack::Backlens;
 use engine::shard::Shard;
 use engine::time::UnixMillis;
 use persistence::rdb::format::Version;
@@ -121,7 +122,7 @@ impl Job {
             compresses: settings.snapshot.rdbcompression.is_on && self.purpose != Purpose::Slots,
             postpones: !self.purpose.keeps_locks(),
             usage,
-            backlens: self.form.backlens,
+            backlens: self.form.backlens.unwrap_or(Backlens::Shortest),
         }
     }
 

@@ -5,8 +5,10 @@
 use crate::snapshot::job::Outcome;
 use crate::snapshot::snapshot_memory::SnapshotMemory;
 use cluster::slots::{Slot, SlotSet};
+use engine::keyspace::sizes::SizedType;
 use engine::order::ShardId;
 use engine::ordered::OrderedMap;
+use engine::packed::listpack::Backlens;
 use engine::shard::{Shard, WalkWatch};
 use parking_lot::Mutex;
 use persistence::rdb::format::Version;
@@ -39,6 +41,7 @@ pub struct Cut {
     /// True if any hash has fields that expire.
     fields_expire: bool,
     has_arrays: bool,
+    has_ambiguous_streams: bool,
     /// The definitions of the search indexes.
     pub catalog: Arc<engine::search::schema::Catalog>,
 }
@@ -60,8 +63,11 @@ impl Cut {
     }
 
     /// Returns the format version to write if `requested` is requested. Arrays, and hash fields that expire, need a later one.
-    pub fn version(&self, requested: Version) -> Version {
-        if self.has_arrays {
+    ///
+    /// `backlens` is the form of listpacks that the reader is known to need. An unknown reader gets an ambiguous stream as Redis 8.8
+    /// writes it, with that release's version, which all servers refuse that would crash on the stream.
+    pub fn version(&self, requested: Version, backlens: Option<Backlens>) -> Version {
+        if self.has_arrays || self.has_ambiguous_streams && backlens.is_none() {
             return Version::V14;
         }
         requested.where_fields_expire(self.fields_expire)
@@ -74,7 +80,9 @@ impl Cut {
             self.catalog = shard.catalog();
         }
         self.fields_expire = self.fields_expire || shard.has_expiring_fields();
-        self.has_arrays = self.has_arrays || shard.has_arrays();
+        self.has_arrays = self.has_arrays || shard.has_any(SizedType::Array);
+        self.has_ambiguous_streams =
+            self.has_ambiguous_streams || shard.has_any(SizedType::AmbiguousStream);
         for (db, database) in shard.databases() {
             let (keys, expiring) = self.sizes.entry(db.0).or_default();
             *keys += database.len() as u64;

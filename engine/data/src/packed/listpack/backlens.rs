@@ -1,25 +1,55 @@
 //! The two forms of the backward lengths 16383, 2097151 and 268435455.
 //!
-//! Each release of Redis and Valkey reads only one of them, and a string of such a length has no other encoding.
+//! An element with such a length is *ambiguous*: each release of Redis and Valkey reads only one of its forms, and crashes on the
+//! other. The element has no further encoding, and no bytes suit both readers. The last byte of either form is 0xff, which ends
+//! the listpack for a reader that expects the shorter form.
+//!
+//! So other servers get an ambiguous element outside of a listpack. Only streams have no such layout.
 
 use std::borrow::Cow;
 
-use super::{END, HEADER};
+use super::{END, HEADER, Listpack};
 use crate::packed::element::{Element, backlen_size, pack_backlen};
 
+/// Lengths in bytes of the texts of ambiguous elements. Five more bytes precede such a text.
+const AMBIGUOUS_LENGTHS: [usize; 3] = [(1 << 14) - 6, (1 << 21) - 6, (1 << 28) - 6];
+
+/// True if a text of `len` bytes would be an ambiguous element.
+#[inline]
+pub fn is_ambiguous(len: usize) -> bool {
+    has_room_for_ambiguous(len) && AMBIGUOUS_LENGTHS.contains(&len)
+}
+
+/// True if `len` bytes are enough to contain an ambiguous element.
+#[inline]
+pub fn has_room_for_ambiguous(len: usize) -> bool {
+    len >= AMBIGUOUS_LENGTHS[0]
+}
+
+impl Listpack {
+    /// True if an element is ambiguous, so that some releases of Redis and Valkey would misread these bytes.
+    #[inline]
+    pub fn is_ambiguous(&self) -> bool {
+        has_room_for_ambiguous(self.bytes().len())
+            && self.iter().any(|element| is_ambiguous(element.len()))
+    }
+}
+
 /// The form of the backward lengths in a listpack.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backlens {
-    /// With a leading zero byte. Darter has this form in memory and in its own files.
-    #[default]
+    /// With a leading zero byte, as before Redis 8.8 and Valkey 9.1. Darter has this form in memory.
     Padded,
     /// Without it, as from Redis 8.8 and Valkey 9.1 on.
     Shortest,
 }
 
 impl Backlens {
-    /// The form that a release of Valkey reads.
-    pub fn of_valkey(major: i64, minor: i64) -> Backlens {
+    /// The form that Valkey reads in this version, such as `9.1.0`.
+    pub fn of_valkey(version: &[u8]) -> Backlens {
+        let version = String::from_utf8_lossy(version);
+        let mut numbers = version.split('.').map_while(|part| part.parse().ok());
+        let [major, minor]: [u32; 2] = [(); 2].map(|()| numbers.next().unwrap_or(0));
         if (major, minor) >= (9, 1) {
             Backlens::Shortest
         } else {
@@ -27,17 +57,12 @@ impl Backlens {
         }
     }
 
-    /// True if a padded listpack of `len` bytes may differ in this form.
-    pub fn may_change(self, len: usize) -> bool {
-        self == Backlens::Shortest && len > 0x3fff
-    }
-
-    /// Returns the bytes of a [`super::Listpack`] in this form.
-    pub fn encode(self, pack: &[u8]) -> Cow<'_, [u8]> {
-        if self.may_change(pack.len()) {
-            Cow::Owned(convert(pack, Backlens::Padded, self).expect("a listpack is valid"))
+    /// Returns the bytes of a listpack in this form.
+    pub fn encode(self, pack: &Listpack) -> Cow<'_, [u8]> {
+        if self == Backlens::Shortest && pack.is_ambiguous() {
+            Cow::Owned(convert(pack.bytes(), Backlens::Padded, self).expect("a listpack is valid"))
         } else {
-            Cow::Borrowed(pack)
+            Cow::Borrowed(pack.bytes())
         }
     }
 

@@ -246,7 +246,8 @@ fn both_forms_of_backward_lengths_are_read() {
     ] {
         let long = vec![b'x'; len];
         let pack = of(&[long.as_slice(), b"0", b"", long.as_slice()]);
-        let shortest = Backlens::Shortest.encode(pack.bytes()).into_owned();
+        let shortest = Backlens::Shortest.encode(&pack).into_owned();
+        assert_eq!(pack.is_ambiguous(), shortest != pack.bytes(), "{len}");
         assert!(shortest.ends_with(end), "{len}");
         for bytes in [shortest, pack.bytes().to_vec()] {
             let read = Listpack::from_bytes(bytes).expect("it is valid");

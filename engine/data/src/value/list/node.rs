@@ -5,7 +5,7 @@ use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::memory::Allocated;
 use crate::packed::element::{Element, Wanted};
-use crate::packed::listpack::{Cursor, Listpack};
+use crate::packed::listpack::{Cursor, Listpack, is_ambiguous};
 use crate::table::size_class::block_bytes;
 use crate::value::piece::{ColdNode, Sheddable};
 
@@ -69,6 +69,12 @@ impl NodeLimit {
         }
     }
 
+    /// True if the element may be in a listpack. Otherwise it gets a node of its own.
+    #[inline]
+    fn packs(&self, element: &[u8]) -> bool {
+        element.len() <= self.packed_max && !is_ambiguous(element.len())
+    }
+
     /// True if a listpack of this size exceeds the limits.
     #[inline]
     pub(super) fn is_exceeded(&self, bytes: usize, count: usize) -> bool {
@@ -96,7 +102,7 @@ impl NodeLimit {
 /// Contents of a node.
 #[derive(Clone, Copy, Debug)]
 pub enum NodeRef<'a> {
-    /// A listpack of elements.
+    /// A listpack of elements. In a list it is never [ambiguous](Listpack::is_ambiguous), so that each server reads it.
     Packed(&'a Listpack),
     /// One element that is too long for a listpack.
     Plain(&'a [u8]),
@@ -180,13 +186,13 @@ impl Allocated for Node {
 impl Node {
     /// Creates a node for one element.
     pub(super) fn of(element: &[u8], limit: NodeLimit) -> Node {
-        let body = if element.len() > limit.packed_max {
-            Body::Plain(element.into())
-        } else {
+        let body = if limit.packs(element) {
             let element = Element::from(element);
             let mut pack = Listpack::with_capacity(element.packed_len());
             pack.push_back(element);
             Body::Packed(pack)
+        } else {
+            Body::Plain(element.into())
         };
         let (count, number) = (1, 0);
         Node {
@@ -267,15 +273,14 @@ impl Node {
             return None;
         };
         let bytes = pack.bytes().len() + element.len() + ELEMENT_OVERHEAD;
-        let fits =
-            element.len() <= limit.packed_max && !limit.is_exceeded(bytes, *count as usize + 1);
+        let fits = limit.packs(element) && !limit.is_exceeded(bytes, *count as usize + 1);
         fits.then_some(Room { count, pack })
     }
 
     /// Replaces an element within this node. Returns false, without a change, if the new element belongs into another
     /// node.
     pub(super) fn replace(&mut self, offset: usize, element: &[u8], limit: NodeLimit) -> bool {
-        let is_long = element.len() > limit.packed_max;
+        let is_long = !limit.packs(element);
         match &mut self.body {
             Body::Plain(bytes) if is_long => {
                 *bytes = element.into();

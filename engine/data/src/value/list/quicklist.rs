@@ -9,6 +9,7 @@ use std::ops::Range;
 use super::node::{Node, NodeLimit, NodeRef};
 use super::nodes::Nodes;
 use super::{End, Side};
+use crate::limits::Limits;
 use crate::memory::Allocated;
 use crate::packed::element::Wanted;
 use crate::packed::listpack::Listpack;
@@ -32,6 +33,12 @@ impl Quicklist {
     /// Appends a copy of a node, unless it is empty.
     pub(super) fn push_node(&mut self, node: NodeRef<'_>) {
         match node {
+            NodeRef::Packed(pack) if pack.is_ambiguous() => {
+                let limit = NodeLimit::of(&Limits::default());
+                for element in pack.iter() {
+                    element.with_bytes(|bytes| self.push(End::Back, bytes, limit));
+                }
+            }
             NodeRef::Packed(pack) => self.push_pack(pack.clone()),
             NodeRef::Plain(bytes) => {
                 self.nodes.insert(self.nodes.len(), Node::plain(bytes));

@@ -173,8 +173,9 @@ impl Node {
         (node.living() == living && node.dead() == dead).then_some(node)
     }
 
+    /// The listpack. Invariant: a cold node is loaded.
     #[inline]
-    fn pack(&self) -> &Listpack {
+    pub fn pack(&self) -> &Listpack {
         match &self.0 {
             Body::Hot(pack) => pack,
             Body::Cold(cold) => pack_of(cold),

@@ -46,6 +46,9 @@ impl Stream {
         }
         if let Some(last) = above {
             (self.last_id, self.len) = (last, self.len + node.living() as u64);
+            if node.pack().is_ambiguous() {
+                self.note_ambiguous_node(first);
+            }
             self.nodes.insert(first, node);
         }
         Some(())
