@@ -103,12 +103,13 @@ impl Writer {
 
     fn unit(&mut self, unit: &[Item<'_>], batch: &mut Batch) {
         let several;
-        let unit = match unit.iter().all(|item| item.from == unit[0].from) {
-            true => unit,
-            false => {
-                several = without_repetitions(unit);
-                &several
-            }
+        let is_shared =
+            |pair: &[Item<'_>]| pair[0].part == pair[1].part && pair[0].from != pair[1].from;
+        let unit = if unit.windows(2).any(is_shared) {
+            several = without_repetitions(unit);
+            &several
+        } else {
+            unit
         };
         if let [only] = unit {
             return self.command(only, batch);

@@ -18,6 +18,8 @@ use super::merge::Item;
 
 /// Number of cache lines that are prefetched at the start of a shipment.
 const AHEAD: usize = 64;
+/// Number of items at one position from which the rest is counted. Doubling their list would take up to four times its memory.
+const MANY_TIED: usize = 1024;
 
 /// Entries of one shard in the order of their positions.
 #[derive(Debug)]
@@ -158,6 +160,11 @@ pub(super) fn merge(fronts: &mut [Front<'_>], mut write: impl FnMut(&[Item<'_>])
             .peek()
             .is_some_and(|Reverse((next, _))| *next == place)
         {
+            if tied.len() == MANY_TIED {
+                let at_place =
+                    |front: &Front<'_>| front.entries.partition_point(|entry| key(entry) <= place);
+                tied.reserve_exact(1 + fronts.iter().map(at_place).sum::<usize>());
+            }
             tied.push(item);
         } else if tied.is_empty() {
             write(&[item]);

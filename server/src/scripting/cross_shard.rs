@@ -124,8 +124,8 @@ impl CrossShardRun {
             client: request.client,
             caller: request.caller,
             purpose,
+            pieces: Vec::with_capacity(units.len()),
             units: units.into(),
-            pieces: Vec::new(),
             state: State::Between,
             now: request.now,
             is_undoable: false,
@@ -746,6 +746,13 @@ fn run_plain_units(core: &mut ServerCore, exclusive: Exclusive, mut run: Box<Cro
             apply_recorded_change(&mut core.context, exclusive, command, db, &args.as_args());
         run.pieces.push(ExecReply::Reply(command, reply));
         run.units.pop_front();
+    }
+    let is_first_or_last = run.pieces.is_empty() || run.units.is_empty();
+    if is_first_or_last && run.pieces.len() + run.units.len() > MAX_BATCH {
+        // The queue leaves free pages that the batches can't reuse, and the batches leave some that the keeper can't. The allocator
+        // returns pages by their age, so on a fast machine it would keep all of them until the transaction has ended.
+        run.units.shrink_to_fit();
+        runtime::allocator::return_unused_now();
     }
     if !run.units.is_empty() {
         let batch = plain_units(&core.context.engine, &mut run.units);

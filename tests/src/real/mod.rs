@@ -17,7 +17,7 @@ pub mod writers;
 pub use cable::Cable;
 pub use client::{Client, Reply};
 pub use ports::free_address;
-pub(crate) use program::binary;
+pub use program::binary;
 pub use program::{named, run_to_end, run_to_end_by, run_words, tool, tool_by};
 pub use scene::Scene;
 pub use server::Server;

@@ -99,7 +99,7 @@ fn wait(process: Child) -> Output {
 }
 
 /// The binary that the variable `DARTER` names, or the one built together with this program.
-pub(crate) fn binary() -> PathBuf {
+pub fn binary() -> PathBuf {
     if let Some(path) = std::env::var_os("DARTER") {
         // The program is started in another directory.
         return std::path::absolute(path).expect("the working directory exists");

@@ -7,7 +7,7 @@ use std::process::Command;
 use darter_tests::real::crowd::{ask, connect, flush};
 use darter_tests::real::filling::{bytes, settle};
 use darter_tests::real::replicas::{count, follow, info, until};
-use darter_tests::real::{Client, Reply, Scene, Server};
+use darter_tests::real::{Client, Reply, Scene, Server, binary};
 
 fn start(shards: u16, options: &str) -> (Server, Client) {
     let options = format!(
@@ -397,8 +397,14 @@ fn parked_cores_keep_no_buffers_for_compression() {
 #[ignore = "starts the server"]
 fn a_long_transaction_takes_little_memory_for_each_command() {
     const COMMANDS: u64 = 100_000;
-    let (primary, mut writer) = start(4, "--serving-cores 4");
-    let (replica, mut reader) = start(4, "--serving-cores 4");
+    // On a fast machine the transaction ends before any freed page is old enough to be returned. This makes each machine that fast.
+    let [primary, replica] = [(); 2].map(|()| {
+        let mut command = Command::new(binary());
+        command.env("_RJEM_MALLOC_CONF", "dirty_decay_ms:600000");
+        let options = "--maxmemory 32mb --repl-diskless-sync-delay 0 --serving-cores 4";
+        Server::by(command, 4, &Vec::from_iter(options.split(' ')))
+    });
+    let [mut writer, mut reader] = [&primary, &replica].map(|server| connect(server.address()));
     follow(&mut reader, primary.address());
     let before = [&primary, &replica].map(Server::peak_resident);
     writer.queue("MULTI");
