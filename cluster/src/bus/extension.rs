@@ -10,7 +10,7 @@
 //!        1  name for people, ends with a zero         since Redis 7.2
 //!        2  forgotten node: id 40, seconds 8          since Redis 7.2
 //!        3  id of the group 40                        since Redis 7.2, in every message
-//!     4, 5  IPv4, IPv6 for clients, end with a zero   Valkey's, only sent if configured
+//!     4, 5  IPv4, IPv6 for clients, end with a zero   Valkey's, only sent to Valkeys and Darters
 //!     6, 7  port, TLS port for clients 2              likewise
 //!   0x4453  summary of definitions, ends with a zero  Darter's own, only sent to Darters
 //!   0x4454  open slots: version 8, then for each      likewise
@@ -20,7 +20,7 @@
 //!   0x4460  records about members, end with a zero    likewise; see nodes/member_records.rs
 //! ```
 //!
-//! Type 4 of Redis 8 is a secret. It is no address, and is skipped like unknown types.
+//! Type 4 of Redis 8 is a secret of 40 bytes. It is longer than any address, and is skipped like unknown types.
 
 use super::bytes::{Reader, put_text, until_zero};
 use super::message::MessageFault;
@@ -31,6 +31,8 @@ use crate::slots::{Direction, Move, Moves, SlotSet};
 use replication::members::Report;
 
 const HEAD: usize = 8;
+/// Length in bytes of the secret that Redis 8 sends as type 4.
+const SECRET_LEN: usize = 40;
 const DEFINITIONS: u16 = 0x4453;
 /// Type of the open slots, far from the numbers that Redis and Valkey count up.
 const MOVES: u16 = 0x4454;
@@ -134,6 +136,7 @@ impl Extensions {
                     let id = data.get(..GroupId::LEN).ok_or(short)?;
                     all.group = GroupId::parse(id);
                 }
+                4 if data.len() >= SECRET_LEN => {}
                 4 => all.for_clients.ipv4 = String::from_utf8_lossy(until_zero(data)).parse().ok(),
                 5 => all.for_clients.ipv6 = String::from_utf8_lossy(until_zero(data)).parse().ok(),
                 6 => all.for_clients.port = Reader(data).u16().unwrap_or(0),

@@ -3,7 +3,7 @@
 use super::links::Peer;
 use super::{Action, Level, Machine};
 use crate::bus::{Body, Header, LinkId, Message, MessageFlags};
-use crate::nodes::{NodeId, NodeKey};
+use crate::nodes::{NodeFlags, NodeId, NodeKey};
 
 impl Machine {
     /// Handles a message.
@@ -107,6 +107,8 @@ impl Machine {
         node.offset = (header.offset, now);
         node.contact.delays_elections =
             !header.message_flags.contains(MessageFlags::ELECTS_AT_ONCE);
+        node.contact.reads_client_addresses =
+            !node.contact.delays_elections || header.flags.contains(NodeFlags::READS_SHORT_HEADERS);
         node.contact.is_unacknowledged =
             header.message_flags.contains(MessageFlags::UNACKNOWLEDGED);
         node.contact.is_starting = header.message_flags.contains(MessageFlags::STARTING);

@@ -189,7 +189,9 @@ impl Machine {
         };
         if reads_extensions {
             extensions.name = self.me().name.clone();
-            extensions.for_clients = self.me().for_clients;
+            if to.is_some_and(|to| self.table[to].contact.reads_client_addresses) {
+                extensions.for_clients = self.me().for_clients;
+            }
             extensions.forgotten = self.forgotten.seconds_left(self.now.steady);
             extensions.group = Some(self.me().group);
             let is_darter = to.is_some_and(|to| !self.table[to].contact.delays_elections);

@@ -26,6 +26,8 @@ bitflags::bitflags! {
         const NO_FAILOVER = 512;
         /// Reads all extensions of messages.
         const READS_EXTENSIONS = 1024;
+        /// Valkey's own, since 8.0: it reads published messages with a short header.
+        const READS_SHORT_HEADERS = 2048;
 
         const _ = !0;
     }

@@ -90,6 +90,8 @@ pub struct Contact {
     pub definitions: Option<crate::definitions::Summary>,
     /// It reads all extensions of messages.
     pub reads_extensions: bool,
+    /// It is a Valkey or a Darter. Redis 8 would take the extension with an address for clients as the cluster's internal password.
+    pub reads_client_addresses: bool,
     /// It waits at least half a second before an election, as Redis does.
     pub delays_elections: bool,
     /// Too few primaries have acknowledged its election in time.

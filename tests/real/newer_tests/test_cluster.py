@@ -1,10 +1,10 @@
-"""Clusters of Darter and Valkey 9.1."""
+"""Clusters of Darter with Valkey 9.1 or Redis 8.8."""
 
 import contextlib
 from typing import Any
 
 from cluster_nodes import DARTER, Node, open_slot, until
-from common import VALKEY, NewerTest, by_name, run
+from common import REDIS8, VALKEY, NewerTest, by_name, run
 from resp_link import ReplyError, tag_of
 
 
@@ -48,6 +48,19 @@ class Mixed(NewerTest):
             node.ask("CONFIG", "SET", "cluster-announce-client-ipv4", "127.0.0.9", "cluster-announce-client-port", 1234)
             until("the new address", lambda: error_of(other, "GET", key).endswith(" 127.0.0.9:1234"))
         self.assertEqual(darter.ask("CLUSTER", "NODES").count(" 127.0.0.9:1234@"), 2)
+
+    def test_an_address_for_clients_does_not_replace_the_internal_password_of_redis(self) -> None:
+        self.cluster.options += ["--cluster-ping-interval", "50"]
+        self.cluster.form([DARTER, REDIS8, DARTER])
+        darter, redis, other = self.cluster.nodes
+        secret = redis.ask("DEBUG", "INTERNAL_SECRET")
+        # Redis keeps the lowest password that it hears of.
+        darter.ask("CONFIG", "SET", "cluster-announce-client-ipv4", "0.0.0.1")
+        until("the new address", lambda: " 0.0.0.1:" in other.ask("CLUSTER", "NODES"))
+        pongs = lambda: int(redis.fields("CLUSTER", "INFO")["cluster_stats_messages_pong_received"])
+        enough = pongs() + 10
+        until("further messages", lambda: pongs() >= enough)
+        self.assertEqual(redis.ask("DEBUG", "INTERNAL_SECRET"), secret)
 
     def test_a_replica_takes_over_at_a_shutdown_in_the_middle_of_a_move(self) -> None:
         # No node is taken for failed during the test.

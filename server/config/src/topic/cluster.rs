@@ -79,7 +79,7 @@ topic! {
         announce_port: u16 = 0, "cluster-announce-port", PORT;
         /// TLS port announced to other nodes; 0 announces the actual one.
         announce_tls_port: u16 = 0, "cluster-announce-tls-port", PORT;
-        /// IPv4 address that all nodes give clients for this one. Nodes of Redis can't be in such a cluster.
+        /// IPv4 address that all Darter and Valkey nodes give clients for this one.
         announce_client_ipv4: Option<Text> = None, "cluster-announce-client-ipv4", Kind::Checked(ip::<Ipv4Addr>), [OWN];
         /// The same for clients that connect over IPv6.
         announce_client_ipv6: Option<Text> = None, "cluster-announce-client-ipv6", Kind::Checked(ip::<Ipv6Addr>), [OWN];
