@@ -32,6 +32,7 @@ mod documents;
 mod extract;
 mod former;
 mod halves;
+mod lengths;
 mod names;
 mod numbers;
 mod owners;

@@ -17,6 +17,7 @@ use data::table::size_class::size_class;
 
 use super::extract::{Encoding, Extract, Piece, wrong_type};
 use super::halves::{self, Uppers};
+use super::lengths::Lengths;
 use super::owners::Owners;
 use super::sketch::Sketch;
 use crate::Budget;
@@ -106,6 +107,7 @@ pub(crate) struct Points {
     /// For IP: the linked nodes with the longest vectors, the longest first. Such a vector
     /// answers many queries, but has no more links than any other.
     landmarks: Vec<u32>,
+    lengths: Lengths,
 }
 
 impl Points {
@@ -398,6 +400,7 @@ impl Vectors {
                 column: Column::default(),
                 uppers: Uppers::default(),
                 landmarks: Vec::new(),
+                lengths: Lengths::default(),
             },
             graph,
             outside: IdSet::default(),
@@ -534,6 +537,7 @@ impl Vectors {
             self.waiting.insert(node);
         }
         self.point_bytes += point.allocated();
+        self.points.lengths.add(point.square);
         *self.points.column.at(node) = point;
     }
 
@@ -552,6 +556,7 @@ impl Vectors {
             self.points.uppers.set(node, old.bytes.len(), &[]);
         }
         self.point_bytes -= old.allocated();
+        self.points.lengths.remove(old.square);
         self.points.owners.release(node);
         self.waiting.remove(node);
         if let Some(graph) = &mut self.graph {
@@ -607,31 +612,24 @@ impl Vectors {
         self.graph.as_ref().expect("the field has a graph")
     }
 
-    /// True if a sample shows that [`Points::link_space`] has another order than the field's metric.
+    /// True if [`Points::link_space`] has another order than the field's metric.
     pub(crate) fn has_unequal_lengths(&self) -> bool {
-        const SAMPLE: usize = 8;
-        let square = |node| self.points.point(node).square;
+        let typical = self.points.lengths.typical_square();
         self.points.landmarks.first().is_some_and(|longest| {
-            let mut sample = self.graph().nodes().iter().take(SAMPLE);
-            sample.any(|node| square(node) * MAX_EQUAL_RATIO < square(*longest))
+            typical * MAX_EQUAL_RATIO.sqrt() < self.points.point(*longest).square
         })
     }
 
-    /// True if a sample shows that a few short vectors are the nearest neighbours of most others. That happens with L2 in many
+    /// True if a few short vectors are likely the nearest neighbours of most others. That happens with L2 in many
     /// dimensions. Such hubs are full of links from afar, and have few among each other.
     pub(crate) fn has_hubs(&self) -> bool {
-        const SAMPLE: usize = 16;
         const MIN_DIMENSIONS: usize = 32;
-        /// The ratio of the largest square to the smallest.
-        const MIN_RATIO: f64 = 4.0;
+        /// Least [`Lengths::spread`]. Random vectors of that many dimensions and one scale have about 1.3.
+        const MIN_SPREAD: f64 = 1.45;
         let shape = &self.points.shape;
-        let squares = || {
-            let sample = self.graph().nodes().iter().take(SAMPLE);
-            sample.map(|node| self.points.point(node).square)
-        };
         shape.metric == Metric::Euclidean
             && shape.dimensions >= MIN_DIMENSIONS
-            && squares().fold(0.0, f64::max) > MIN_RATIO * squares().fold(f64::INFINITY, f64::min)
+            && self.points.lengths.spread() > MIN_SPREAD
     }
 
     /// Begins to link a waiting vector.
