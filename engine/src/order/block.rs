@@ -133,6 +133,8 @@ pub struct OpResult {
     pub answer: Answer,
     /// Duration, in the meter's unit.
     pub took: u64,
+    /// Bytes of the log entries and messages that the operation has added to those that wait for the end of its script.
+    pub(super) held_bytes: u32,
 }
 
 /// Both types move between the caches of two cores, so they are kept small.

@@ -417,6 +417,11 @@ impl Core {
             ReplyTo::Transaction { id, unit, part } => {
                 let payload = block.take_payload(index);
                 let time = (done.took, block.ended);
+                if done.held_bytes > 0
+                    && let Some(transaction) = self.transactions.get_mut(&id)
+                {
+                    transaction.held_bytes += done.held_bytes as usize;
+                }
                 self.take_part(id, unit, part, time, block.reply(index), payload);
             }
         }
@@ -633,6 +638,7 @@ impl Core {
             unread: Vec::new(),
             ran: 0,
             work: 0,
+            held_bytes: 0,
             own: units.len(),
             units,
             linked: Linked::default(),

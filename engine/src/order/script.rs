@@ -31,7 +31,6 @@ use super::transaction::join_parts;
 use super::undo::{Uncommitted, meets_other_databases};
 use crate::command::args::Args;
 use crate::command::execute::{execute, key_positions};
-use crate::command::flags::Flags;
 use crate::command::id::Known;
 use crate::command::spec::{self, Command, Run};
 use crate::command::table::{CommandId, table};
@@ -136,6 +135,8 @@ pub struct ScriptShard<'a> {
     now: UnixMillis,
     /// Other shards on which a script that holds locks can run commands.
     borrowed: Option<&'a mut dyn Borrowed>,
+    /// For a script that holds locks: the bytes that all its shards hold back, see [`ScriptShard::held_bytes`].
+    held_on_all_shards: Option<&'a mut usize>,
     loan: LoanRole,
     /// For the first time slice of a script on one shard: the core of its client.
     pub(super) sender: Option<ShardId>,
@@ -156,6 +157,7 @@ impl<'a> ScriptShard<'a> {
             reach,
             now,
             borrowed: None,
+            held_on_all_shards: None,
             loan: LoanRole::None,
             sender: None,
             missed: Missed::default(),
@@ -193,16 +195,13 @@ impl<'a> ScriptShard<'a> {
         !matches!(self.reach, Reach::Everything(..))
     }
 
-    /// True if the effects of this command wait in memory until the script ends: for the AOF, replicas or subscribers.
-    #[inline]
-    pub fn holds_back(&self, row: &Command) -> bool {
-        let log = &self.shard.log;
-        if row.flags.contains(Flags::WRITE) {
-            log.is_read || log.has_subscribers && self.shard.limits.notify != Default::default()
-        } else {
-            row.flags.contains(Flags::MAY_REPLICATE)
-                && !row.flags.contains(Flags::READONLY)
-                && log.needs_positions()
+    /// Bytes of the log entries and messages that wait in memory for the end of the script, if its writes are recorded.
+    pub fn held_bytes(&mut self) -> usize {
+        match &mut self.reach {
+            Reach::Here(_, uncommitted, _) => uncommitted.held_bytes(self.shard),
+            Reach::Declared(..) | Reach::Everything(..) => {
+                self.held_on_all_shards.as_deref().copied().unwrap_or(0)
+            }
         }
     }
 
@@ -322,12 +321,10 @@ impl<'a> ScriptShard<'a> {
                 }
                 Reach::Here(..) => return,
             };
-            called = run(&mut ScriptShard::new(
-                &mut lender.shard,
-                &lender.locks,
-                reach,
-                self.now,
-            ));
+            called = run(&mut ScriptShard {
+                held_on_all_shards: self.held_on_all_shards.as_deref_mut(),
+                ..ScriptShard::new(&mut lender.shard, &lender.locks, reach, self.now)
+            });
         };
         if let Some(borrowed) = &mut self.borrowed {
             borrowed.with(home, &mut on_lender);
@@ -369,6 +366,9 @@ impl<'a> ScriptShard<'a> {
             && uncommitted.is_open()
         {
             uncommitted.end(self.shard);
+            if let Some(held) = &mut self.held_on_all_shards {
+                **held += uncommitted.take_growth(self.shard) as usize;
+            }
         }
     }
 
@@ -464,6 +464,7 @@ impl Core {
         let (shard, locks) = (&mut participant.shard, &participant.locks);
         Some(ScriptShard {
             borrowed: Some(borrowed),
+            held_on_all_shards: Some(&mut transaction.held_bytes),
             ..ScriptShard::new(shard, locks, reach, now).during(participant.loan)
         })
     }

@@ -366,6 +366,8 @@ pub(super) struct Transaction {
     pub ran: u32,
     /// Time in which shards have run its operations, in the meter's unit.
     pub work: u64,
+    /// Bytes of the log entries and messages that wait on all shards for the end of its script.
+    pub held_bytes: usize,
     pub units: Vec<Unit>,
     pub stage: Stage,
     /// Number of units that the client requested. Later units are commands of blocked clients that the transaction

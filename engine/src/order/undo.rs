@@ -50,6 +50,8 @@ pub(super) struct Uncommitted {
     /// Number of the first notices whose memory `notice_bytes` has.
     measured_notices: usize,
     notice_bytes: usize,
+    /// The part of [`Uncommitted::held_bytes`] that the core of the script knows of.
+    reported_bytes: usize,
     /// The keys with blocked clients that the script was the first to change.
     touched: Vec<KeyName>,
     changes: u64,
@@ -148,8 +150,7 @@ impl Uncommitted {
     }
 
     /// Memory of the log entries and notifications that wait for the commit, in bytes.
-    #[cold]
-    fn held_bytes(&mut self, shard: &Shard) -> usize {
+    pub(super) fn held_bytes(&mut self, shard: &Shard) -> usize {
         let mut newer: &[Notice] = &[];
         let mut log = &self.log;
         if shard.is_recording() {
@@ -161,6 +162,14 @@ impl Uncommitted {
             self.notice_bytes += notice.bytes();
         }
         log.used_bytes() + self.notice_bytes
+    }
+
+    /// Bytes by which [`Uncommitted::held_bytes`] has grown since the last call. An excess is left for the next call.
+    pub(super) fn take_growth(&mut self, shard: &Shard) -> u32 {
+        let growth = self.held_bytes(shard).saturating_sub(self.reported_bytes);
+        let growth = u32::try_from(growth).unwrap_or(u32::MAX);
+        self.reported_bytes += growth as usize;
+        growth
     }
 
     /// True if the script has caused messages or notifications.
@@ -328,6 +337,7 @@ impl Participant {
             uncommitted.begin(&mut self.shard);
             let goes_on = self.run_and_record(block, index, changes, now);
             uncommitted.end(&mut self.shard);
+            block.done_mut(index).held_bytes = uncommitted.take_growth(&self.shard);
             goes_on
         } else {
             self.run_and_record(block, index, changes, now)
@@ -396,6 +406,7 @@ impl Core {
         }
         transaction.remaining = transaction.locked.len();
         transaction.own = 0;
+        transaction.held_bytes = 0;
         transaction.stage = Stage::Running {
             next: 0,
             gathering: false,

@@ -51,10 +51,10 @@ fn shutdown(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Do
     match read(args)? {
         Request::End(options) => {
             // The final snapshot would have to wait for the running script, which may never end.
-            if let Some(origin) = call.core.context.process.scripting.busy.origin()
+            if let Some(busy) = call.core.context.process.scripting.busy.error()
                 && options.save != SaveOnSignal::Nosave
             {
-                return Err(CommandError::new(origin.busy()));
+                return Err(CommandError::new(busy));
             }
             let caller = Caller {
                 core: call.core.context.me(),

@@ -25,7 +25,7 @@ pub(super) fn vitals(process: &Process, settings: &Settings) -> Vitals {
         hanging_millis: SILENCE,
         is_shutting_down: process.shutdown.state() != shutdown::State::Running,
         is_loading,
-        busy: process.scripting.busy.origin().map(|script| script.busy()),
+        busy: process.scripting.busy.error(),
         slow_scripts: process
             .scripting
             .busy

@@ -25,15 +25,11 @@ pub enum Origin {
 }
 
 impl Origin {
-    /// Error reply to other clients while such a script keeps the server busy.
-    pub fn busy(self) -> &'static str {
+    /// The command that has the subcommands KILL and UNDO for such code.
+    pub fn command(self) -> &'static str {
         match self {
-            Origin::Script => {
-                "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
-            }
-            Origin::Function => {
-                "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE."
-            }
+            Origin::Script => "SCRIPT",
+            Origin::Function => "FUNCTION",
         }
     }
 }
@@ -54,12 +50,16 @@ pub enum Killed {
     Yes,
     /// No slow script is running.
     NotBusy,
-    /// The script has written, so it can't be terminated.
+    /// The script has written, so only UNDO can terminate it.
+    NeedsUndo,
+    /// The script has written, and nothing can terminate it.
     Unkillable,
+    /// The script has written, and belongs to a user whose writes the client may not undo.
+    Foreign,
     /// The script has written, and that can't be undone.
     Irreversible(Irreversible),
-    /// The running script is a function and SCRIPT KILL was called, or the reverse.
-    Other,
+    /// The running script is a function and SCRIPT KILL was called, or the reverse. Holds the error for that.
+    Other(&'static str),
 }
 
 /// The slow function that FUNCTION STATS reports.
@@ -90,6 +90,28 @@ pub struct SlowScript {
     pub client: Option<tracking::Origin>,
     /// That client, once its core has named it.
     pub identity: Option<ClientIdentity>,
+    /// Name of its user; None if that user may do everything.
+    pub user: Option<Box<[u8]>>,
+}
+
+impl SlowScript {
+    /// Error reply to other clients. It names SHUTDOWN NOSAVE, as Redis does, only if nothing else ends the script.
+    fn busy_error(&self) -> &'static str {
+        match (self.origin, self.irreversible) {
+            (Origin::Script, None) => {
+                "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SCRIPT UNDO."
+            }
+            (Origin::Function, None) => {
+                "BUSY Redis is busy running a script. You can only call FUNCTION KILL or FUNCTION UNDO."
+            }
+            (Origin::Script, Some(_)) => {
+                "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
+            }
+            (Origin::Function, Some(_)) => {
+                "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE."
+            }
+        }
+    }
 }
 
 /// Identifies an entry of [`Busy`]. A core can have several suspended scripts.
@@ -129,6 +151,13 @@ impl Busy {
     #[cold]
     fn first_origin(&self) -> Option<Origin> {
         self.entries.lock().first().map(|entry| entry.script.origin)
+    }
+
+    /// Error reply to other clients while a slow script keeps the server busy; None if there is none.
+    pub fn error(&self) -> Option<&'static str> {
+        self.origin()?;
+        let entries = self.entries.lock();
+        entries.first().map(|entry| entry.script.busy_error())
     }
 
     /// The scripts that have exceeded `busy-reply-threshold`, in that order. Any thread may call this.
@@ -212,25 +241,37 @@ impl Busy {
         self.count.store(entries.len(), Ordering::Release);
     }
 
-    /// Requests the termination of the first slow script of this kind that allows it.
-    pub fn kill(&self, origin: Origin, kill: Kill) -> Killed {
+    /// Requests the termination of the first slow script of this kind that allows it. `may_undo` tells whether the client may take
+    /// back the writes of a script.
+    pub fn kill(
+        &self,
+        origin: Origin,
+        kill: Kill,
+        may_undo: impl Fn(&SlowScript) -> bool,
+    ) -> Killed {
         let mut entries = self.entries.lock();
-        let mut answer = if entries.is_empty() {
-            Killed::NotBusy
-        } else {
-            Killed::Other
-        };
+        let mut answer = entries.first().map_or(Killed::NotBusy, |entry| {
+            Killed::Other(entry.script.busy_error())
+        });
         for entry in entries
             .iter_mut()
             .filter(|entry| entry.script.origin == origin)
         {
+            // Without that permission UNDO acts as KILL, as the script may still write before it sees the request.
+            let granted = if may_undo(&entry.script) {
+                kill
+            } else {
+                Kill::Plain
+            };
             answer = match (kill, entry.script.irreversible) {
-                (Kill::Plain, _) if entry.script.has_written => Killed::Unkillable,
+                (Kill::Plain, Some(_)) => Killed::Unkillable,
+                (Kill::Plain, None) if entry.script.has_written => Killed::NeedsUndo,
                 (Kill::Undo, Some(reason)) => Killed::Irreversible(reason),
+                _ if granted == Kill::Plain && entry.script.has_written => Killed::Foreign,
                 // This script is ending already, so the request goes on to the next slow script.
-                _ if entry.kill == Some(kill) => Killed::Yes,
+                _ if entry.kill == Some(granted) => Killed::Yes,
                 _ => {
-                    entry.kill = Some(kill);
+                    entry.kill = Some(granted);
                     return Killed::Yes;
                 }
             };

@@ -19,11 +19,11 @@ use lua::ScriptFlags;
 /// Refuses most commands while a script runs that has exceeded `busy-reply-threshold`.
 pub(crate) const SLOW_SCRIPT: Gate = Gate {
     when: When::Server(|process, _| process.scripting.busy.origin().is_some()),
-    check: |candidate| match candidate.core.context.process.scripting.busy.origin() {
-        Some(origin) if !candidate.row().flags.contains(Flags::ALLOW_BUSY) => {
+    check: |candidate| match candidate.core.context.process.scripting.busy.error() {
+        Some(busy) if !candidate.row().flags.contains(Flags::ALLOW_BUSY) => {
             match awaits_script(candidate.connection) {
                 true => Err(Stop::Hold(Hold::Earlier)),
-                false => Err(CommandError::new(origin.busy()).into()),
+                false => Err(CommandError::new(busy).into()),
             }
         }
         _ => Ok(()),

@@ -20,7 +20,6 @@ use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
 use engine::order::script::{Called, ScriptShard};
 use engine::order::{Irreversible, UndoBudget};
-use engine::profile::request_len;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
@@ -31,9 +30,6 @@ use reports::records::audit;
 use runtime::clock::since_epoch;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Estimated bytes of a log entry or message, without its words.
-const HELD_ENTRY_BYTES: usize = 64;
 
 /// The clock of time slices.
 pub(super) fn uptime() -> Duration {
@@ -84,7 +80,7 @@ pub(super) struct RunContext {
     pub budget: Option<Arc<UndoBudget>>,
     /// True if `script-time-limit` is set.
     pub has_time_limit: bool,
-    /// Estimated bytes of its writes and messages that wait for its end.
+    /// Bytes of its writes and messages that waited for its end when it was last suspended.
     pub held_bytes: usize,
     /// Its entry among the slow scripts.
     pub slow: Option<SlowId>,
@@ -220,13 +216,6 @@ impl ScriptHost<'_, '_> {
             return Err(refusal.error);
         }
         context.has_written |= writes;
-        if self
-            .shard
-            .as_ref()
-            .is_some_and(|shard| shard.holds_back(row))
-        {
-            context.held_bytes += HELD_ENTRY_BYTES + request_len(&args);
-        }
         if let Some(budget) = &context.budget
             && row
                 .effect()

@@ -41,6 +41,14 @@ impl Permissions {
         Ok(Permissions::User(user.clone()))
     }
 
+    /// Name of the user, unless it may do everything.
+    pub(super) fn user_name(&self) -> Option<&[u8]> {
+        match self {
+            Permissions::Unrestricted => None,
+            Permissions::User(user) => Some(user.name()),
+        }
+    }
+
     /// True if the ACL rules allow this command (`redis.acl_check_cmd`).
     pub(super) fn may_run(&self, db: DbIndex, command: CommandId, args: &Args<'_>) -> bool {
         match self {

@@ -300,6 +300,7 @@ impl Pool {
         let turn = waits
             .running
             .go_on(reply, &mut context.host(Some(script_shard)));
+        context.held_bytes = script_shard.held_bytes();
         self.step(turn, context, waits.sha)
     }
 

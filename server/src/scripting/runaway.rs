@@ -1,6 +1,6 @@
 //! Decides whether a suspended script is slow or has to end, and tells the operator.
 
-use super::busy::{Busy, Kill, Origin, SlowScript};
+use super::busy::{Busy, Kill, SlowScript};
 use super::host::{RunContext, uptime};
 use super::traces::Traces;
 use config::topic::scripting::Scripting;
@@ -188,6 +188,7 @@ impl RunContext {
             irreversible: self.irreversible(),
             client: self.caller.origin(),
             identity: None,
+            user: self.permissions.user_name().map(Box::from),
         }
     }
 }
@@ -214,10 +215,7 @@ pub(crate) fn explain(reason: Irreversible) -> String {
 impl SlowScript {
     /// The way to end it.
     fn advice(&self) -> String {
-        let command = match self.origin {
-            Origin::Script => "SCRIPT",
-            Origin::Function => "FUNCTION",
-        };
+        let command = self.origin.command();
         match self.irreversible {
             Some(reason) => explain(reason),
             None if self.has_written => format!("{command} UNDO ends it and undoes its writes."),

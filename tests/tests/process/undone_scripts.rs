@@ -469,3 +469,64 @@ fn a_large_removal_in_a_script_does_not_double_its_value() {
         assert!(grown < 20 << 20, "{removal}: {grown} bytes");
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn only_its_own_user_or_an_operator_undoes_a_script() {
+    let server = start("--busy-reply-threshold 10");
+    let operator = &mut connect(server.address());
+    let [mut owner, mut colleague, mut tenant] = ["owner", "owner", "tenant"].map(|user| {
+        let rules = format!("on nopass ~{user}:* +@all -@admin -@dangerous");
+        run(operator, &format!("ACL SETUSER {user} {rules}"));
+        let mut client = connect(server.address());
+        run(&mut client, &format!("AUTH {user} any"));
+        client
+    });
+    let script = lua("SET owner:key 1", "") + "while true do end";
+    for entitled in [&mut colleague, operator] {
+        owner.queue_words(&["EVAL", &script, "0"]).send().unwrap();
+        let errors = [
+            kill(&server, "SCRIPT KILL"),
+            kill(&server, "PING"),
+            kill(&server, "FUNCTION KILL"),
+            kill(&server, "SHUTDOWN"),
+        ];
+        for error in errors {
+            assert!(
+                error.contains("SCRIPT UNDO") && !error.contains("NOSAVE"),
+                "{error}"
+            );
+        }
+        assert_has(
+            ask(&mut tenant, "SCRIPT UNDO"),
+            "-NOPERM The script belongs",
+        );
+        assert_eq!(run(entitled, "SCRIPT UNDO"), "+OK");
+        assert_has(&flush(&mut owner)[0], "Its writes are undone");
+        until("the end is logged", || {
+            let log = log(&server);
+            log.rfind("Runaway script ended") > log.rfind("UNDO ends it")
+        });
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_slow_script_is_ended_only_for_the_writes_that_it_holds_back() {
+    for cores in [1, 4] {
+        let server = start(&format!(
+            "--serving-cores {cores} --appendonly yes --busy-reply-threshold 1 --script-undo-memory-limit 1mb"
+        ));
+        let client = &mut connect(server.address());
+        run(client, "MSET a 1 b 1 c 1 d 1");
+        for (command, reply) in [("SETNX", "finished"), ("SET", "script-undo-memory-limit")] {
+            let script = format!(
+                "local value = string.rep('x', 10000) \
+                 for i = 1, 2000 do redis.call('{command}', KEYS[1 + i % 4], value) for j = 1, 5000 do end end \
+                 return 'finished'"
+            );
+            let words = ["EVAL", &script, "4", "a", "b", "c", "d"];
+            assert_has(&flush(client.queue_words(&words))[0], reply);
+        }
+    }
+}

@@ -4,7 +4,7 @@ use super::{FLUSH_MODE, check_flush_mode};
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::core::exclusive::NO_CLIENT;
-use crate::scripting::busy::{Kill, Killed, Origin};
+use crate::scripting::busy::{Kill, Killed, Origin, SlowScript};
 use crate::scripting::cache::Retention;
 use crate::scripting::runaway::explain;
 use engine::command::args::Args;
@@ -19,6 +19,7 @@ use engine::shard::context::Caller;
 use lua::Sha;
 use lua::commands::row;
 use lua::commands::script::{DEBUG, HELP};
+use peers::link_login::may_run;
 use runtime::waiting::Waiting;
 
 pub(super) const SCRIPT: Command = container(
@@ -236,8 +237,14 @@ pub(super) fn end_busy(
     reply: &mut ReplyWriter<'_>,
 ) -> Done {
     const UNKILLABLE: &str = "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either \
-        wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.";
-    match call.core.context.process.scripting.busy.kill(origin, kill) {
+        wait the script termination or";
+    // In Redis only SHUTDOWN NOSAVE takes back the writes of another user's script.
+    let (user, db) = (call.connection.login.user(), call.connection.db);
+    let may_shut_down = may_run(user, db, &[b"shutdown", b"nosave"]);
+    let may_undo =
+        |script: &SlowScript| may_shut_down || script.user.as_deref() == Some(user.name());
+    let busy = &call.core.context.process.scripting.busy;
+    match busy.kill(origin, kill, may_undo) {
         Killed::Yes => {
             reply.ok();
             Ok(Answered::Now)
@@ -245,14 +252,20 @@ pub(super) fn end_busy(
         Killed::NotBusy => Err(CommandError::new(
             "NOTBUSY No scripts in execution right now.",
         )),
-        Killed::Unkillable => Err(CommandError::new(UNKILLABLE)),
+        Killed::NeedsUndo => Err(CommandError::with(format!(
+            "{UNKILLABLE} end it and undo its writes using the {} UNDO command.",
+            origin.command()
+        ))),
+        Killed::Unkillable => Err(CommandError::with(format!(
+            "{UNKILLABLE} kill the server in a hard way using the SHUTDOWN NOSAVE command."
+        ))),
+        Killed::Foreign => Err(CommandError::new(
+            "NOPERM The script belongs to another user. Undoing its writes needs the permission for SHUTDOWN.",
+        )),
         Killed::Irreversible(reason) => Err(CommandError::with(format!(
             "UNKILLABLE {}",
             explain(reason)
         ))),
-        Killed::Other => Err(CommandError::new(match origin {
-            Origin::Script => Origin::Function.busy(),
-            Origin::Function => Origin::Script.busy(),
-        })),
+        Killed::Other(busy) => Err(CommandError::new(busy)),
     }
 }
