@@ -203,6 +203,15 @@ impl<'a> ShardContext<'a> {
         &self.shard.limits
     }
 
+    /// For a short command that makes a large value; see [`Shard::check_fit`].
+    ///
+    /// # Errors
+    /// A value of this size can never fit into `maxmemory`.
+    #[inline]
+    pub fn check_fit(&self, bytes: usize) -> Result<(), CommandError> {
+        self.shard.check_fit(self.caller, bytes)
+    }
+
     /// The random number generator.
     pub fn random(&mut self) -> &mut Random {
         &mut self.shard.random

@@ -30,7 +30,7 @@ use engine::shard::context::ShardContext;
 use engine::shard::parcel::Parcel;
 use engine::table::HashSeed;
 use engine::time::UnixMillis;
-use engine::value::Value;
+use engine::value::{Value, ValueRef};
 
 const EFFECT: WriteEffect = WriteEffect::by_copy(Some(check));
 
@@ -220,6 +220,11 @@ fn restore(
     }
     let expiry = options.expiry(args.at(2), now)?;
     let restored = read(context, args.at(3))?;
+    // A payload may be far smaller than its value.
+    context.check_fit(match restored.value.as_ref() {
+        ValueRef::String(string) => string.len(),
+        collection => collection.collection_bytes(),
+    })?;
     if let (Value::Json(_), [_, stored @ ..]) = (&restored.value, args.at(3))
         && let Some(warning) = crate::rdb::values::stored_rounding(key, ValueType::Module, stored)
     {

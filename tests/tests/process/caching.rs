@@ -260,3 +260,32 @@ fn a_value_that_can_never_fit_is_refused_and_evicts_nothing() {
     assert!(reply.to_string().starts_with("-OOM"));
     assert_eq!(ask(&mut client, "DBSIZE"), Reply::Integer(100));
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_short_command_does_not_empty_the_cache_for_a_value_that_can_never_fit() {
+    let roomy = Server::start(1);
+    let source = &mut connect(roomy.address());
+    assert!(ask(source, "BF.RESERVE filter 0.001 20000000").is_ok());
+    ask(source, "SETRANGE zeros 50000000 x");
+    let (server, mut client) = cache(2, "allkeys-lru", &[]);
+    fill(&mut client, "page", 1000);
+    let (host, port) = (server.address().ip(), server.address().port());
+    for key in ["filter", "zeros"] {
+        let reply = ask(source, &format!("MIGRATE {host} {port} {key} 0 60000"));
+        assert!(reply.to_string().contains("OOM"), "{reply}");
+    }
+    for command in [
+        "BF.RESERVE large 0.001 20000000",
+        "BF.INSERT large CAPACITY 50000000 ITEMS a",
+        "SETBIT large 400000000 1",
+        "BITFIELD large SET u8 400000000 1",
+        "SETRANGE large 50000000 x",
+    ] {
+        assert!(
+            matches!(ask(&mut client, command), Reply::Error(_)),
+            "{command}"
+        );
+    }
+    assert_eq!(ask(&mut client, "DBSIZE"), Reply::Integer(1000));
+}

@@ -3,7 +3,7 @@
 use super::inspect::want_items;
 use super::options::Options;
 use super::row::{ITEM, KEY, WRITES, docs, row};
-use crate::sketches::note_new_cells;
+use crate::sketches::{note_new_cells, room_for_bitmaps};
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
@@ -120,13 +120,13 @@ fn reserve(
     reply: &mut ReplyWriter<'_>,
 ) -> CommandResult {
     let options = Options::of_reserve(args)?;
-    let defaults = context.limits().bloom;
+    let (defaults, room) = (context.limits().bloom, room_for_bitmaps(context));
     let mut bloom = context.edit_or_create::<Bloom>(args.at(1))?;
     if !bloom.filters().is_empty() {
         return Err(CommandError::new("ERR item exists"));
     }
     let shape;
-    (*bloom, shape) = options.create(defaults)?;
+    (*bloom, shape) = options.create(defaults, room)?;
     bloom.log().instead(&Vec::from_iter(
         args.iter()
             .take(2)
@@ -158,17 +158,18 @@ fn add(
     reply: &mut ReplyWriter<'_>,
 ) -> CommandResult<usize> {
     let items = args.skip(options.first_item);
-    let defaults = context.limits().bloom;
+    let (defaults, room) = (context.limits().bloom, room_for_bitmaps(context));
     let mut bloom = context.edit_or_create::<Bloom>(args.at(1))?;
     let former_len = bloom.cells().len();
     let mut shape = Vec::new();
     if bloom.filters().is_empty() {
-        (*bloom, shape) = options.create(defaults)?;
+        (*bloom, shape) = options.create(defaults, room)?;
     }
     bloom.keep_bits(items.iter());
+    let max_len = former_len.saturating_add(room);
     let (mut done, mut has_changed) = (0, false);
     let result = items.iter().try_for_each(|item| {
-        let is_new = bloom.add(item)?;
+        let is_new = bloom.add(item, max_len)?;
         reply.boolean(is_new);
         (done, has_changed) = (done + 1, has_changed || is_new);
         Ok(())

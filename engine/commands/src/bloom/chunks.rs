@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
+use super::options::fitting;
 use super::row::{KEY, NOT_FOUND, WRITES, docs, row};
-use crate::sketches::{note_new_cells, want_loaded_chunk};
+use crate::sketches::{note_new_cells, room_for_bitmaps, want_loaded_chunk};
 use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
@@ -91,10 +92,11 @@ fn load(
 ) -> CommandResult {
     let cursor =
         parse_int(args.at(2)).ok_or(CommandError::new("ERR Second argument must be numeric"))?;
+    let room = room_for_bitmaps(context);
     let (mut bloom, chunk) = (context.edit_or_create::<Bloom>(args.at(1))?, args.at(3));
     let is_new = bloom.filters().is_empty();
     match (bloom.filters(), cursor) {
-        ([], 1) => *bloom = Bloom::from_header(chunk).ok_or(BAD_DATA)?,
+        ([], 1) => *bloom = fitting(Bloom::from_header(chunk).ok_or(BAD_DATA)?, room)?,
         ([], _) => return Err(NOT_FOUND),
         _ if cursor < chunk.len().max(1) as i64 => return Err(BAD_DATA),
         _ => {

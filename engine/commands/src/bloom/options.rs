@@ -7,9 +7,11 @@ use engine::command::args::Args;
 use engine::command::error::{CommandError, CommandResult};
 use engine::limits::BloomDefaults;
 use engine::value::bloom::Bloom;
+use engine::value::sketches::Sketch;
 use engine::value::string::float::parse_float;
 use engine::value::string::parse_int;
 
+const TOO_LARGE: CommandError = CommandError::new("ERR Insufficient memory to create filter");
 const CAPACITIES: RangeInclusive<i64> = 1..=1 << 30;
 /// 0 means that the filter does not scale.
 const EXPANSIONS: RangeInclusive<i64> = 0..=1 << 15;
@@ -102,8 +104,12 @@ impl Options {
     }
 
     /// Creates the filter. Also returns its error rate, capacity and growth as words of BF.RESERVE,
-    /// for readers of the log that have other `defaults`.
-    pub(super) fn create(&self, defaults: BloomDefaults) -> CommandResult<(Bloom, Vec<String>)> {
+    /// for readers of the log that have other `defaults`. Its bitmap may take `room` bytes.
+    pub(super) fn create(
+        &self,
+        defaults: BloomDefaults,
+        room: usize,
+    ) -> CommandResult<(Bloom, Vec<String>)> {
         if !self.may_create {
             return Err(NOT_FOUND);
         }
@@ -125,12 +131,16 @@ impl Options {
             expansion as u32,
             self.scales && expansion > 0,
         );
-        Ok((
-            bloom.ok_or(CommandError::new(
-                "ERR Insufficient memory to create filter",
-            ))?,
-            words,
-        ))
+        Ok((fitting(bloom.ok_or(TOO_LARGE)?, room)?, words))
+    }
+}
+
+/// Refuses a new filter whose bitmaps exceed `room` bytes. None of their pages is allocated yet.
+pub(super) fn fitting(bloom: Bloom, room: usize) -> CommandResult<Bloom> {
+    if bloom.cells().len() <= room {
+        Ok(bloom)
+    } else {
+        Err(TOO_LARGE)
     }
 }
 

@@ -29,17 +29,26 @@ pub(super) const TOO_LARGE: CommandError =
 
 /// Bytes of cells that the command may reserve.
 pub(super) fn room(context: &mut ShardContext<'_>) -> usize {
-    let in_memory = room_in_memory(context);
+    room_up_to(context, MOST_RESERVED_BYTES)
+}
+
+/// The same for a Bloom filter, which has a higher limit of its own for one command.
+pub(crate) fn room_for_bitmaps(context: &mut ShardContext<'_>) -> usize {
+    room_up_to(context, u64::MAX)
+}
+
+fn room_up_to(context: &mut ShardContext<'_>, max_bytes: u64) -> usize {
+    let in_memory = room_in_memory(context, max_bytes);
     // Only a tier that lets writers wait keeps such cells within `maxmemory`.
     if !context.shard().is_relieved {
         return in_memory;
     }
     let tiered = context.limits().max_memory.saturating_mul(TIERED_FACTOR);
-    in_memory.max(tiered.min(MOST_RESERVED_BYTES) as usize)
+    in_memory.max(tiered.min(max_bytes) as usize)
 }
 
 /// The same for bytes that have to be in memory together.
-fn room_in_memory(context: &mut ShardContext<'_>) -> usize {
+fn room_in_memory(context: &mut ShardContext<'_>, max_bytes: u64) -> usize {
     if context.caller().applies() {
         return usize::MAX;
     }
@@ -55,7 +64,7 @@ fn room_in_memory(context: &mut ShardContext<'_>) -> usize {
     } else {
         limit.saturating_sub(shard.used_memory())
     };
-    free.clamp(LEAST_ROOM_BYTES, MOST_RESERVED_BYTES) as usize
+    free.clamp(LEAST_ROOM_BYTES, max_bytes) as usize
 }
 
 /// Stores a new sketch at a missing key if there is room for all its pages, of which none is allocated yet.
@@ -67,7 +76,7 @@ pub(super) fn reserve(
 ) -> CommandResult {
     let bytes = sketch.common().heap_bytes();
     let beside_cells = bytes - sketch.cells().map_or(0, Pages::reserved_bytes);
-    if bytes > room(context) || beside_cells > room_in_memory(context) {
+    if bytes > room(context) || beside_cells > room_in_memory(context, MOST_RESERVED_BYTES) {
         return Err(TOO_LARGE);
     }
     store(context, key, sketch, event);
@@ -158,9 +167,16 @@ mod tests {
             "CF.RESERVE b 8000000",
             "CF.INSERT b CAPACITY 8000000 ITEMS x",
             "TOPK.RESERVE b 1 750000 1 0.9",
+            "BF.RESERVE b 0.001 4000000",
+            "BF.INSERT b CAPACITY 8000000 ITEMS x",
         ] {
             assert!(ask(line).contains("Insufficient memory"), "{line}");
         }
+        assert_eq!(ask("BF.RESERVE growing 0.001 200 EXPANSION 30000"), "+OK");
+        let items = Vec::from_iter((0..300).map(|item| item.to_string())).join(" ");
+        let line = format!("BF.MADD growing {items}");
+        let added = run_at(&mut shard, NOW, Protocol::Resp2, &line);
+        assert!(added.ends_with("problem inserting into filter"), "{added}");
         run_for(&mut shard, Caller::applying(), "CMS.INITBYDIM b 1500000 1");
         assert_eq!(run_at(&mut shard, NOW, Protocol::Resp2, "EXISTS b"), ":1");
     }

@@ -46,6 +46,9 @@ fn setrange(
     let offset = u64::try_from(integer(args.at(2))?)
         .map_err(|_| CommandError::new("ERR offset is out of range"))?;
     let limits = *context.limits();
+    if !patch.is_empty() && offset <= limits.max_bulk {
+        context.check_fit(offset as usize + patch.len())?;
+    }
     if let Some(mut string) = context.edit_string(key)? {
         if patch.is_empty() {
             reply.count(string.get().len());

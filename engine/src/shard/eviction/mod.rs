@@ -32,6 +32,8 @@ pub use protection::{OUT_OF_MEMORY, ProtectedFigures};
 
 use super::Shard;
 use super::compression::Backlog;
+use super::context::Caller;
+use crate::command::error::CommandError;
 use crate::keyspace::database::{CensusRule, Database};
 use crate::keyspace::key::Key;
 use crate::keyspace::protection::Protection;
@@ -226,6 +228,18 @@ impl Shard {
         bytes as u64 > SMALL_VALUE
             && self.has_memory_limit()
             && bytes as u64 + self.eviction.ledger.reserve() > self.limits.max_memory
+    }
+
+    /// Refuses a client's write that would make a value of this size, if that value would evict all other keys and then itself.
+    ///
+    /// # Errors
+    /// The value can never fit.
+    #[inline]
+    pub fn check_fit(&self, caller: Caller, bytes: usize) -> Result<(), CommandError> {
+        if self.can_never_fit(bytes) && self.evicts() && self.tier.is_none() && !caller.applies() {
+            return Err(OUT_OF_MEMORY.clone());
+        }
+        Ok(())
     }
 
     /// True if keys are evicted when memory is full.

@@ -79,6 +79,11 @@ impl Shard {
         }
     }
 
+    /// True if `maxmemory-protect` covers the key.
+    pub fn protects(&self, db: DbIndex, key: &[u8]) -> bool {
+        self.eviction.protects(db, key)
+    }
+
     /// Takes a step of the census of protected keys. Returns false if it was complete.
     pub fn advance_census(&mut self) -> bool {
         if self.eviction.census_rule.is_none() {

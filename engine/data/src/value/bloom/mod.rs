@@ -189,8 +189,8 @@ impl Bloom {
         unset
     }
 
-    /// Adds an item. Returns false if it seems to be there already.
-    pub fn add(&mut self, item: &[u8]) -> Result<bool, AddError> {
+    /// Adds an item. Returns false if it seems to be there already. All bitmaps together may grow to `max_len` bytes.
+    pub fn add(&mut self, item: &[u8], max_len: usize) -> Result<bool, AddError> {
         let item = Hashes::of(item);
         let (&last, older) = self.filters.split_last().ok_or(AddError::Full)?;
         let mut batch = Default::default();
@@ -200,7 +200,7 @@ impl Bloom {
             return Ok(false);
         }
         if last.shape.items >= last.shape.capacity {
-            bits = self.add_successor(last.shape)?.places(item);
+            bits = self.add_successor(last.shape, max_len)?.places(item);
             unset = self.next_unset(&mut bits, &mut batch);
         }
         while unset != 0 {
@@ -217,12 +217,13 @@ impl Bloom {
     }
 
     #[cold]
-    fn add_successor(&mut self, full: Shape) -> Result<Filter, AddError> {
+    fn add_successor(&mut self, full: Shape, max_len: usize) -> Result<Filter, AddError> {
         if !self.summary.scales() {
             return Err(AddError::Full);
         }
         let capacity = full.capacity.saturating_mul(self.summary.expansion.into());
         let next = new_shape(capacity, full.error / 2.0)
+            .filter(|shape| self.cells.len() + shape.bytes() <= max_len)
             .and_then(|shape| self.add_bitmap(shape))
             .ok_or(AddError::TooLarge)?;
         self.filters = [&self.filters[..], &[next]].concat().into();

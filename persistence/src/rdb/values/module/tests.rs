@@ -101,7 +101,7 @@ fn documents_are_read_in_three_encodings_and_written_as_text() {
 fn a_filter_has_the_bytes_of_redisbloom() {
     let mut bloom = Bloom::new(3, 0.01, 2, true).expect("a small filter");
     for length in (0..18).step_by(3) {
-        assert_eq!(bloom.add(&vec![b'x'; length]), Ok(true));
+        assert_eq!(bloom.add(&vec![b'x'; length], usize::MAX), Ok(true));
     }
     assert_eq!(
         encoded(Value::from(Contents::Bloom(bloom)).as_ref()),
@@ -185,7 +185,7 @@ proptest! {
         if let Ok(mut value) = decoded(&bytes) {
             prop_assert_eq!(skip::skip(ValueType::Module, &mut Reader::new(&bytes[1..])), Ok(()));
             if let Some(bloom) = value.collection_mut().and_then(Bloom::of_mut) {
-                prop_assert_eq!(bloom.add(b"new").is_ok(), bloom.contains(b"new"));
+                prop_assert_eq!(bloom.add(b"new", usize::MAX).is_ok(), bloom.contains(b"new"));
             }
             let again = encoded(value.as_ref());
             prop_assert_eq!(decoded(&again).map(|value| encoded(value.as_ref())), Ok(again));
