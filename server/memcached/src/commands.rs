@@ -11,8 +11,9 @@ use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use engine::shard::context::ShardContext;
 use engine::time::UnixMillis;
+use engine::value::Type;
 
-use super::item::expiry;
+use super::item::{self, Item, expiry};
 use super::operations::Execution;
 use super::request::{BAD_LINE, BAD_TIME, Mode, Operation, Request, number};
 
@@ -48,7 +49,12 @@ const READ: Command = Command {
     subcommands: &[],
 };
 const CHANGE: Command = Command {
-    head: Head::write(CHANGE_NAME, Needs::Value, Route::ByKey).effect(WriteEffect {
+    head: Head::write(
+        CHANGE_NAME,
+        Needs::ValueIf(|args| !args.is(2, FLUSH_PASSES[0].line)),
+        Route::ByKey,
+    )
+    .effect(WriteEffect {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
@@ -62,7 +68,7 @@ const CHANGE: Command = Command {
         "Runs a command of memcached that touches or deletes an item",
         &[Argument::key(), LINE],
     ),
-    run: Run::OneShard(|context, args, reply| run(CHANGE_NAME, context, args, reply)),
+    run: Run::OneShard(change),
     ..READ
 };
 const STORE: Command = Command {
@@ -110,6 +116,51 @@ pub(super) fn command_for(request: &Request<'_>) -> &'static str {
         Operation::Touch | Operation::Delete => CHANGE_NAME,
         Operation::Get | Operation::Inspect => READ_NAME,
     }
+}
+
+/// A walk of `flush_all` over the keys of one type.
+pub struct FlushPass {
+    /// The type.
+    pub value_type: Type,
+    /// The line with which MC.CHANGE deletes a key of that type, if it is an item and not protected.
+    pub line: &'static str,
+}
+
+/// The walks of `flush_all`. Strings come first, as an item can turn from a string into a hash without being stored again.
+pub const FLUSH_PASSES: [FlushPass; 2] = [
+    FlushPass {
+        value_type: Type::String,
+        line: "flush string",
+    },
+    FlushPass {
+        value_type: Type::Hash,
+        line: "flush hash",
+    },
+];
+
+fn change(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Result<(), CommandError> {
+    let Some(pass) = FLUSH_PASSES.iter().find(|pass| args.is(2, pass.line)) else {
+        return run(CHANGE_NAME, context, args, reply);
+    };
+    let (db, key, now) = (context.db(), args.at(1), context.now());
+    let has_type = context
+        .peek_outline(key)
+        .is_some_and(|entry| entry.value_type() == pass.value_type);
+    // Each string is an item, so a cold one is not read.
+    let is_item = has_type
+        && (pass.value_type == Type::String
+            || context
+                .peek(key)
+                .is_some_and(|entry| Item::of(entry, now).is_ok()));
+    if is_item && !context.shard().protects(db, key) {
+        item::delete(context, key);
+    }
+    reply.ok();
+    Ok(())
 }
 
 fn run(

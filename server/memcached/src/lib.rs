@@ -20,7 +20,7 @@ mod stats;
 mod text;
 
 pub use codec::Codec;
-pub use commands::{FAMILY, flush_time, is_plain_set};
+pub use commands::{FAMILY, FLUSH_PASSES, FlushPass, flush_time, is_plain_set};
 
 /// The version of memcached whose protocol this is. Clients choose features by it.
 const VERSION: &str = "1.6.18";

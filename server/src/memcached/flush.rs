@@ -1,4 +1,7 @@
 //! `flush_all`, at once or after a delay. It needs all shards, so the client's core runs it.
+//!
+//! Database 0 may also have the queues and indexes of Redis clients. So a flush walks the keys in batches, between which other
+//! commands run, and deletes only the items that `maxmemory-protect` does not cover. Its reply follows the last batch.
 
 use crate::commands::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
@@ -11,9 +14,14 @@ use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::listing::listed;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::order::ShardId;
+use engine::resp::elements::{array_elements, bulk};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
-use memcached::flush_time;
+use memcached::{FLUSH_PASSES, flush_time};
+use runtime::waiting::Waiting;
+
+/// Number of keys that a batch visits.
+const BATCH: &[u8] = b"256";
 
 pub(crate) const FLUSH: Command = Command {
     head: Head::write("mc.flush", Needs::Nothing, Route::Refused).effect(WriteEffect {
@@ -32,8 +40,8 @@ pub(crate) const FLUSH: Command = Command {
     docs: Docs::new(
         "string",
         "1.0.0",
-        "O(1)",
-        "Empties database 0, at once or after a delay",
+        "O(N) with N keys in database 0",
+        "Deletes the items of database 0, at once or after a delay",
     )
     .arguments(&[Argument::new("delay", ArgumentKind::Integer)])
     .internal(),
@@ -66,25 +74,113 @@ fn flush(
         reply.ok();
         return Ok(Answered::Now);
     }
-    context.run_as_one(vec![unit], None, move |core, _| core.reply_ok(waiting));
+    Flush::new(Some(waiting)).scan(call.core);
     Ok(Answered::Later)
 }
 
+/// Begins a delayed `flush_all` that is due, and continues those that a pause has stopped.
 pub(super) fn flush_if_due(core: &mut ServerCore) {
-    let context = &mut core.context;
-    if context.me() != ShardId(0) || core.sessions.pause.what(context.steady).is_some() {
-        return;
+    let now = core.context.now;
+    if core.delayed_flush.take_if(|at| *at <= now).is_some() {
+        core.paused_flushes.push(Flush::new(None));
     }
-    let due = core.delayed_flush.take_if(|at| *at <= context.now);
-    match (due, context.process.replication.following.is_replica()) {
-        (None, _) => {}
-        (Some(_), true) => {
-            tracing::warn!("A delayed flush_all is dropped, as this server is a replica now")
+    for flush in std::mem::take(&mut core.paused_flushes) {
+        flush.scan(core);
+    }
+}
+
+/// A `flush_all` that has begun.
+pub(crate) struct Flush {
+    /// Its client; None after a delay.
+    waiting: Option<Waiting>,
+    /// Index in [`FLUSH_PASSES`].
+    pass: usize,
+    /// The cursor of SCAN for the next batch.
+    cursor: Vec<u8>,
+}
+
+impl Flush {
+    fn new(waiting: Option<Waiting>) -> Flush {
+        Flush {
+            waiting,
+            pass: 0,
+            cursor: b"0".to_vec(),
         }
-        (Some(_), false) => context.run_as_one(
-            vec![own_command("flushdb", DbIndex(0), &[b"ASYNC"])],
-            None,
-            |_, _| (),
-        ),
+    }
+
+    /// Returns the flush if the server takes writes now. Otherwise the flush waits for the end of a pause, or fails.
+    fn admit(self, core: &mut ServerCore) -> Option<Flush> {
+        if core.sessions.pause.what(core.context.steady).is_some() {
+            core.paused_flushes.push(self);
+            return None;
+        }
+        if !core.context.process.replication.following.is_replica() {
+            return Some(self);
+        }
+        match self.waiting {
+            Some(waiting) => core.reply_to(waiting, |_, _| {
+                Err(CommandError::new(
+                    "READONLY You can't write against a read only replica.",
+                ))
+            }),
+            None => {
+                tracing::warn!("A delayed flush_all is dropped, as this server is a replica now")
+            }
+        }
+        None
+    }
+
+    /// Asks for the next batch of keys.
+    fn scan(self, core: &mut ServerCore) {
+        let Some(flush) = self.admit(core) else {
+            return;
+        };
+        let value_type = FLUSH_PASSES[flush.pass].value_type.name().as_bytes();
+        let options = [&flush.cursor[..], b"COUNT", BATCH, b"TYPE", value_type];
+        let scan = own_command("scan", DbIndex(0), &options);
+        core.context
+            .run_as_one(vec![scan], None, move |core, replies| {
+                if let Some(flush) = flush.admit(core) {
+                    flush.delete(core, &replies.unwrap_or_default().concat());
+                }
+            });
+    }
+
+    /// Deletes the items among the keys in a reply of SCAN.
+    fn delete(mut self, core: &mut ServerCore, scanned: &[u8]) {
+        let [cursor, keys] = array_elements(scanned)[..] else {
+            return self.fail(core, scanned);
+        };
+        let line = FLUSH_PASSES[self.pass].line.as_bytes();
+        let keys = array_elements(keys).into_iter().filter_map(bulk);
+        let deletions = keys.map(|key| own_command("mc.change", DbIndex(0), &[key, line]));
+        self.cursor = bulk(cursor).unwrap_or_default().to_vec();
+        core.context
+            .run_as_one(deletions.collect(), None, move |core, replies| {
+                let replies = replies.unwrap_or_default();
+                match replies.iter().find(|reply| reply.starts_with(b"-")) {
+                    Some(error) => self.fail(core, error),
+                    None => self.go_on(core),
+                }
+            });
+    }
+
+    fn go_on(mut self, core: &mut ServerCore) {
+        self.pass += usize::from(self.cursor == b"0");
+        if self.pass < FLUSH_PASSES.len() {
+            self.scan(core);
+        } else if let Some(waiting) = self.waiting {
+            core.reply_ok(waiting);
+        }
+    }
+
+    /// Ends the flush after an error reply, as for a value that the tier can't read.
+    fn fail(self, core: &mut ServerCore, error: &[u8]) {
+        let error = String::from_utf8_lossy(error);
+        let error = error.trim_start_matches('-').trim_end();
+        tracing::warn!("flush_all has not deleted all items: {error}");
+        if let Some(waiting) = self.waiting {
+            core.reply_to(waiting, |_, _| Err(CommandError::with(error.to_owned())));
+        }
     }
 }
