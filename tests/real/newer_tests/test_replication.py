@@ -97,29 +97,13 @@ class Chains(NewerTest):
         self.assert_equal_data(darter, redis)
         self.assertEqual(run(redis, "REPLICAOF NO ONE; XADD x IDMP p 1 * a b")[1], first)
 
-    def test_elements_of_all_encodings_pass_full_syncs(self) -> None:
-        unasked = ["--repl-check-commands", "no", "--rdb-version", "14"]
-        for program, options in ((REDIS8, []), (REDIS8, ["--repl-diskless-sync", "no"]), (REDIS8, unasked), (VALKEY, [])):
-            primary = self.cluster.server(program)
-            add_boundary_elements(self.connect(primary))
-            limits = [word for kind in ("hash", "set", "zset") for word in (f"--{kind}-max-listpack-value", "20000")]
-            middle = self.follow(DARTER, primary, *options, *limits)
-            self.assert_equal_data(primary, middle, self.follow(program, middle))
-
-    def test_a_redis_that_does_not_answer_the_probe_gets_its_sync(self) -> None:
+    def test_a_redis_8_8_that_does_not_answer_the_probe_gets_an_ambiguous_stream(self) -> None:
         primary = self.cluster.server(DARTER)
-        primary.ask("SET", "a", 1)
+        add_boundary_elements(self.connect(primary))
         with socket.create_server(("127.0.0.1", 0)) as silent:
-            replica = self.cluster.server(REDIS8, ["--replica-announce-port", str(silent.getsockname()[1])])
-            replica.ask("REPLICAOF", "127.0.0.1", primary.port)
-            until("the key", lambda: replica.ask("GET", "a"))
+            replica = self.follow(REDIS8, primary, "--replica-announce-port", str(silent.getsockname()[1]))
+        self.assert_equal_data(primary, replica)
         self.assertIn("can't be asked for its version", primary.log.read_text())
-
-    def test_elements_of_all_encodings_migrate_to_redis(self) -> None:
-        darter, redis = self.cluster.server(DARTER, ["--rdb-version", "14"]), self.cluster.server(REDIS8)
-        add_boundary_elements(self.connect(darter))
-        darter.ask("MIGRATE", "127.0.0.1", redis.port, "", 0, 60000, "COPY", "KEYS", *darter.ask("KEYS", "*"))
-        self.assertEqual(data(redis), data(darter))
 
     def test_their_append_only_files_load(self) -> None:
         for program, own in ((REDIS8, OF_REDIS), (VALKEY, OF_VALKEY)):

@@ -50,7 +50,7 @@ topic! {
         rdbcompression: Compression = Compression { is_on: true }, "rdbcompression", Kind::Switch;
         /// Version of the snapshot format: 10 as in Redis 7.0, or 11 as in 7.2. Version 12 (Redis 7.4) is always used for
         /// hashes with expiring fields, and only for these: 12 has the same effect as 11. 13 and 14 are those of Redis 8.6 and 8.8.
-        /// A snapshot with an array always has version 14.
+        /// A snapshot with an array, or a stream with an ambiguous length, always has version 14.
         rdb_version: u16 = 10, "rdb-version", Kind::Integer(10, 14), [DARTER];
         /// Appends a checksum to snapshots, and verifies it when loading.
         rdbchecksum: bool = true, "rdbchecksum", Kind::Switch, [IMMUTABLE];
