@@ -57,7 +57,10 @@ class Mixed(NewerTest):
         # Redis keeps the lowest password that it hears of.
         darter.ask("CONFIG", "SET", "cluster-announce-client-ipv4", "0.0.0.1")
         until("the new address", lambda: " 0.0.0.1:" in other.ask("CLUSTER", "NODES"))
-        pongs = lambda: int(redis.fields("CLUSTER", "INFO")["cluster_stats_messages_pong_received"])
+
+        def pongs() -> int:
+            return int(redis.fields("CLUSTER", "INFO")["cluster_stats_messages_pong_received"])
+
         enough = pongs() + 10
         until("further messages", lambda: pongs() >= enough)
         self.assertEqual(redis.ask("DEBUG", "INTERNAL_SECRET"), secret)

@@ -8,7 +8,7 @@ import shutil
 import socket
 import time
 
-from cluster_nodes import DARTER, Node, until
+from cluster_nodes import DARTER, Node
 from common import LATE, REDIS8, VALKEY, NewerTest, add_boundary_elements, data, run
 from resp_link import Link, ReplyError
 
