@@ -8,7 +8,7 @@ use engine::command::error::printed;
 use super::rule::{RuleError, has_blanks, rules};
 use super::user::User;
 use super::users::{NewChannels, Users};
-use config::rewrite;
+use config::replace::replace;
 use config::topic::general::os_text;
 use engine::resp::words::quote;
 use engine::session::hello::is_plain;
@@ -42,7 +42,7 @@ pub fn save(path: &Path, users: &Users) -> std::io::Result<()> {
         text.extend(user.line());
         text.push(b'\n');
     }
-    rewrite::replace(path, &text)
+    replace(path, &text)
 }
 
 fn parse(text: &[u8], name: &str, channels: NewChannels) -> Result<Users, String> {

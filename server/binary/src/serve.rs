@@ -120,7 +120,7 @@ fn run(launched: &mut Launched) -> Result<(), Ended> {
     if let Some(bus) = &process.cluster {
         bus.stop();
     }
-    config::rewrite::end_replacements();
+    config::replace::end_replacements();
     sockets::close_unix(&settings);
     if !is_sentinel {
         remove_unfinished(&process, &settings);

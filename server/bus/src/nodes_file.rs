@@ -6,6 +6,7 @@
 
 use cluster::file::{Found, choose};
 use cluster::machine::Start;
+use config::replace::replace_through;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::MetadataExt;
@@ -76,30 +77,20 @@ impl NodesFile {
     /// # Errors
     /// The file has its old or its new content, but the new one may not be durable.
     pub(crate) fn save(&mut self, text: &str) -> io::Result<()> {
-        let temporary = beside(&self.path, ".new");
-        let written = self.replace(&temporary, text);
-        if written.is_err() {
-            // The next save replaces it if it stays.
-            let _ = remove(&temporary);
-        }
-        written?;
-        File::open(self.path.parent().unwrap_or(Path::new("/")))?.sync_all()
-    }
-
-    fn replace(&mut self, temporary: &Path, text: &str) -> io::Result<()> {
-        let mut file = File::create(temporary)?;
-        // The lock belongs to the file, not to its name.
-        file.try_lock()?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        if self.is_good {
-            // Some file systems have no hard links. The node works without the copy.
-            let copy = beside(&self.path, ".before");
-            let _ = remove(&copy).and_then(|()| fs::hard_link(&self.path, &copy));
-        }
-        fs::rename(temporary, &self.path)?;
-        (self.lock, self.is_good) = (file, true);
-        Ok(())
+        let mut prepare = |file: &File| {
+            // The lock belongs to the file, not to its name.
+            file.try_lock()?;
+            if self.is_good {
+                // Some file systems have no hard links. The node works without the copy.
+                let copy = beside(&self.path, ".before");
+                let _ = remove(&copy).and_then(|()| fs::hard_link(&self.path, &copy));
+            }
+            Ok(())
+        };
+        let draft = beside(&self.path, ".new");
+        let replaced = replace_through(&draft, &self.path, text.as_bytes(), &mut prepare)?;
+        (self.lock, self.is_good) = (replaced.file, true);
+        replaced.synced
     }
 }
 

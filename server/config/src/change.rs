@@ -80,11 +80,7 @@ pub fn set(settings: &Settings, arguments: &[&[u8]], access: Access) -> Result<C
     next.settle();
     let differs = |row: &&&Parameter| row.marks.has(Marks::VOLATILE) || !row.same(settings, &next);
     let names = rows.iter().filter(differs).map(|row| row.name).collect();
-    if let Some((name, why)) = next
-        .conflict_with_cluster()
-        .or_else(|| next.conflict_with_protection())
-        .or_else(|| next.conflict_with_tier())
-    {
+    if let Some((name, why)) = next.conflict().or_else(|| next.conflict_with_tier()) {
         return Err(Fault::Refused(name.into(), why.into()));
     }
     Ok(Changed {

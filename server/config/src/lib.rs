@@ -7,7 +7,7 @@
 //!                              CONFIG REWRITE [rewrite]
 //! ```
 //! Invariant: [`Settings`] only holds values that the table accepts; all changes go through it.
-//! Only [`load`], [`rewrite`] and [`resources`] read or write files.
+//! Only [`load`], [`rewrite`], [`replace`] and [`resources`] read or write files.
 //!
 //! This crate knows no cores, clients or sockets. The server distributes new
 //! settings and applies them.
@@ -30,11 +30,13 @@ pub mod memory_size;
 pub mod parameter;
 pub mod query;
 pub mod redis_file;
+pub mod replace;
 pub mod resources;
 pub mod rewrite;
 mod settings;
 mod toml_file;
 mod toml_rewrite;
+mod toml_value;
 pub mod topic;
 pub mod value;
 

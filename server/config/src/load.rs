@@ -1,5 +1,5 @@
 //! Loads the configuration from the file of `DARTER_DEFAULTS`, a file, standard input and flags into [`Settings`].
-//! Later values override earlier ones.
+//! Later values override earlier ones, except that the lines of a list add up.
 
 use super::command_line::Sources;
 use super::directive::{Directive, Fatal, Origin};
@@ -10,6 +10,7 @@ use super::topic::general::os_text;
 use super::value::Reason;
 use super::{catalogue, redis_file, toml_file};
 use data::resp::words;
+use std::collections::HashMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -34,6 +35,9 @@ const NO_SENTINEL: &str = "this line is for a Sentinel: start it with --sentinel
 /// Reason to refuse `user` lines among the defaults. After CONFIG REWRITE the next start would find each user twice.
 const NO_DEFAULT_USERS: &str =
     "DARTER_DEFAULTS can't declare users: move the line to the configuration file or an aclfile";
+
+/// Lists that flags replace instead of adding to them. Adding would keep an address open, or a server in a group, against the flag.
+const REPLACED_BY_FLAGS: [&str; 2] = ["http-bind", "sentinels"];
 
 /// Port of a Sentinel.
 const SENTINEL_PORT: u16 = 26379;
@@ -128,6 +132,9 @@ pub fn load(sources: &Sources, stdin: &mut dyn Read) -> Result<Loaded, Fatal> {
             .map_err(|error| Fatal::Unreadable("-".into(), os_text(&error).into()))?;
         loader.text(&text, &Origin::Stdin)?;
     }
+    for name in REPLACED_BY_FLAGS {
+        loader.lists.remove(name);
+    }
     loader.redis_text(&sources.flags, &Origin::Flags)?;
     loader.finish(source)
 }
@@ -137,8 +144,8 @@ struct Loader {
     settings: Settings,
     is_sentinel: bool,
     deferred: Deferred,
-    /// Arguments of all `save` lines since the last empty one; None before the first line.
-    save: Option<Vec<Vec<u8>>>,
+    /// The words so far of `save` and of each list that has had a line.
+    lists: HashMap<&'static str, Vec<Vec<u8>>>,
     depth: usize,
     notes: Vec<String>,
 }
@@ -164,8 +171,8 @@ impl Loader {
         if let Some(user) = self.deferred.users.first() {
             return Err(user.refused(NO_DEFAULT_USERS));
         }
-        // The next `save` line replaces these save points instead of adding to them.
-        self.save = None;
+        // The next line of a list replaces its default instead of adding to it.
+        self.lists.clear();
         self.settings.defaults = Some(Arc::new(self.settings.clone()));
         Ok(())
     }
@@ -225,8 +232,10 @@ impl Loader {
             split = words::split(word).map_err(|_| "Unbalanced quotes in configuration line")?;
             words = &split;
         }
-        let slices: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        row.assign(&mut self.settings, &slices)?;
+        if row.marks.has(Marks::LIST) {
+            return self.join_list(row, words);
+        }
+        assign_words(row, &mut self.settings, words)?;
         if row.name == "save" {
             self.join_save(row, words)?;
         }
@@ -235,14 +244,30 @@ impl Loader {
 
     /// Combines `save` lines: the first one replaces the defaults, and an empty one discards the earlier lines.
     fn join_save(&mut self, row: &Parameter, words: &[Vec<u8>]) -> Result<(), Reason> {
-        let all = self.save.get_or_insert_default();
+        let all = self.lists.entry(row.name).or_default();
         if matches!(words, [word] if word.is_empty()) {
             all.clear();
         } else {
             all.extend_from_slice(words);
         }
-        let slices: Vec<&[u8]> = all.iter().map(Vec::as_slice).collect();
-        row.assign(&mut self.settings, &slices)
+        assign_words(row, &mut self.settings, all)
+    }
+
+    /// Adds the words of a line to a list. An empty word discards the earlier ones.
+    fn join_list(&mut self, row: &Parameter, words: &[Vec<u8>]) -> Result<(), Reason> {
+        let all = self.lists.entry(row.name).or_default();
+        for word in words {
+            if word.is_empty() {
+                all.clear();
+            } else if !all.contains(word) {
+                // After CONFIG REWRITE the file repeats the flags, so the list would grow with each start.
+                all.push(word.clone());
+            }
+        }
+        if all.is_empty() {
+            return row.assign(&mut self.settings, &[b""]);
+        }
+        assign_words(row, &mut self.settings, all)
     }
 
     /// Reads an included file. A path with `*`, `?` or `[` is a pattern that may match no file; any other path must exist.
@@ -298,10 +323,7 @@ impl Loader {
                 "replicaof directive not allowed in cluster mode".into(),
             ));
         }
-        if let Some((name, why)) = settings
-            .conflict_with_cluster()
-            .or_else(|| settings.conflict_with_protection())
-        {
+        if let Some((name, why)) = settings.conflict() {
             return Err(Fatal::Whole(format!("{name}: {why}").into()));
         }
         if settings.cluster.enabled && settings.general.databases > 1 {
@@ -321,6 +343,10 @@ impl Loader {
             notes,
         })
     }
+}
+
+fn assign_words(row: &Parameter, settings: &mut Settings, words: &[Vec<u8>]) -> Result<(), Reason> {
+    row.assign(settings, &Vec::from_iter(words.iter().map(Vec::as_slice)))
 }
 
 fn unknown(name: &[u8]) -> Reason {
@@ -649,6 +675,66 @@ mod tests {
                 .expect_err("a save point lacks its changes")
                 .contains("Invalid save parameters")
         );
+    }
+
+    #[test]
+    fn the_lines_of_a_list_add_up() {
+        for (name, first, second, both) in [
+            ("maxmemory-protect", "db:1", "prefix:a", "db:1 prefix:a"),
+            ("priority-subnets", "unix", "::1", "unix ::1"),
+            ("cluster-seeds", "a:1", "b:1 a:1", "a:1 b:1"),
+            ("http-hosts", "a", "b", "a b"),
+            ("http-bind", "a", "b", "a b"),
+            ("sentinels", "g a:1", "g b:1", "g a:1 b:1"),
+        ] {
+            let first_line = format!("{name} {first}\n");
+            assert_eq!(read(&format!("{first_line}{name} {second}"), name), both);
+            let cleared = format!("{first_line}{name} ''\n{name} {second}");
+            assert_eq!(read(&cleared, name), second);
+            let loaded = run(&["-", &format!("--{name}"), second], &first_line);
+            let is_replaced = REPLACED_BY_FLAGS.contains(&name);
+            let expected = if is_replaced { second } else { both };
+            assert_eq!(value(&loaded.expect("it is valid"), name), expected);
+        }
+        assert!(run(&["-"], "sentinels g a:1\nsentinels h b:1").is_err());
+    }
+
+    #[test]
+    fn a_rewritten_list_replaces_that_of_an_included_file() {
+        let dir = TestDir::new("included-list");
+        let included = dir.file("included", "maxmemory-protect db:1");
+        for text in [
+            format!("include {included}\nmaxmemory-protect db:2"),
+            format!("include = '{included}'\nmaxmemory-protect = 'db:2'"),
+        ] {
+            let file = dir.file("file", &text);
+            let start = || run(&[&file], "").expect("the files are valid");
+            assert_eq!(value(&start(), "maxmemory-protect"), "db:1 db:2");
+            for list in ["db:2 db:3", ""] {
+                let loaded = start();
+                let settings = example::changed(&loaded.settings, &["maxmemory-protect", list]);
+                rewrite::rewrite(&settings, &loaded.source, &Default::default())
+                    .expect("the file can be written");
+                assert_eq!(value(&start(), "maxmemory-protect"), list);
+            }
+        }
+    }
+
+    #[test]
+    fn settings_that_lock_clients_out_or_expose_them_are_refused() {
+        for (text, why) in [
+            (
+                "maxclients 9\nmaxclients-reserved 10\npriority-subnets unix",
+                "above maxclients",
+            ),
+            ("plain-tls-port 1", "tls-replication yes"),
+            (
+                "plain-tls-port 1\ntls-replication yes\ncluster-enabled yes",
+                "tls-cluster yes",
+            ),
+        ] {
+            assert!(run(&["-"], text).expect_err(text).contains(why));
+        }
     }
 
     #[test]

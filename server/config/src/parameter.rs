@@ -32,6 +32,9 @@ impl Marks {
     /// Turns on a feature that is missing, so its type accepts only the default.
     pub(crate) const ONLY_DEFAULT: Self = Self(1 << 9);
 
+    /// A list to which each further line of the configuration adds. An empty word clears it. Includes [`Marks::MULTI`].
+    pub(crate) const LIST: Self = Self(1 << 10).and(Self::MULTI);
+
     /// Union of both sets.
     pub const fn and(self, other: Self) -> Self {
         Self(self.0 | other.0)

@@ -81,6 +81,14 @@ impl Settings {
         self.defaults.as_deref().cloned().unwrap_or_default()
     }
 
+    /// A parameter that contradicts others, and the reason. Such settings are refused at the start and by CONFIG SET.
+    pub(super) fn conflict(&self) -> Option<(&'static str, &'static str)> {
+        self.conflict_with_cluster()
+            .or_else(|| self.conflict_with_protection())
+            .or_else(|| self.conflict_with_reserve())
+            .or_else(|| self.conflict_with_forwarding())
+    }
+
     /// Moves values that are accepted but out of range to the nearest valid ones, silently as Redis does.
     pub(super) fn settle(&mut self) {
         self.advanced.hz = self.advanced.hz.clamp(1, 500);

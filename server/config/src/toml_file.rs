@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! port = 7000                          names with - or _; true and false mean yes and no
-//! save = [[900, 1], [300, 10]]         arrays are lists of words; strings in them are split at blanks
+//! save = [[900, 1], [300, 10]]         arrays are lists of words, see `toml_value`
 //! [cluster]
 //! enabled = true                       a table's name may be the first part of a parameter's name: cluster-enabled
 //! [client-output-buffer-limit]
@@ -10,13 +10,28 @@
 //! [rename-command]
 //! FLUSHALL = ""
 //! ```
-//! Invariant: every value becomes one directive; for `user`, `loadmodule` and `include` every array element does.
+//! Invariants:
+//! - Every value becomes one directive; for `user`, `loadmodule` and `include` every array element does.
+//! - One key of a file sets a parameter, so a key in a table never overrides another key.
 
 use super::catalogue;
 use super::directive::{Directive, Fatal, Location, Origin};
-use super::parameter::Marks;
-use data::resp::words;
+use super::parameter::{Marks, Parameter};
+use super::toml_value::{self, BAD_DIRECTIVE};
+use super::value::Reason;
 use toml_edit::{Document, Item, TableLike, Value};
+
+/// Features with ports, directories or limits of their own. In a table of such a name, `bind` or `maxmemory` reads as a setting of
+/// the feature, so it must not set that of the whole server.
+const FEATURES: [&str; 7] = [
+    "cluster",
+    "http",
+    "memcached",
+    "plain",
+    "search",
+    "tier",
+    "tls",
+];
 
 /// Directives that are no parameters. Each element of an array is a separate directive.
 const OTHERS: [&str; 5] = [
@@ -64,9 +79,17 @@ pub(crate) fn directives(text: &[u8], origin: &Origin) -> Result<Vec<Directive>,
             .to_owned();
         Fatal::At(places.at(start), why.into())
     })?;
-    let mut found = Vec::new();
-    walk(document.as_table(), "", &places, &mut found)?;
-    Ok(found)
+    let mut reader = Reader {
+        places,
+        found: Vec::new(),
+        parameters: Vec::new(),
+    };
+    reader.walk(
+        document.as_table(),
+        document.clone().into_mut().as_table(),
+        &[],
+    )?;
+    Ok(reader.found)
 }
 
 struct Places<'a> {
@@ -91,41 +114,99 @@ impl Places<'_> {
     }
 }
 
-fn walk(
-    table: &dyn TableLike,
-    prefix: &str,
-    places: &Places<'_>,
-    found: &mut Vec<Directive>,
-) -> Result<(), Fatal> {
-    for (key, item) in table.iter() {
-        let offset = table
-            .key(key)
-            .and_then(|key| key.span())
-            .or_else(|| item.span())
-            .map_or(0, |span| span.start);
-        let name = resolve(prefix, key);
-        match item.as_table_like() {
-            Some(entries) if takes_entries(&name) => {
-                for (first, value) in entries.iter() {
-                    let mut words = vec![first.as_bytes().to_vec()];
-                    append(value, &name, &mut words)
-                        .map_err(|why| Fatal::At(places.at(offset), why.into()))?;
-                    let offset = entries
-                        .key(first)
-                        .and_then(|key| key.span())
-                        .map_or(offset, |span| span.start);
-                    found.push(Directive {
-                        name: name.clone().into(),
-                        words,
-                        place: places.at(offset),
-                    });
-                }
+/// Collects the directives of a file.
+struct Reader<'a> {
+    places: Places<'a>,
+    found: Vec<Directive>,
+    /// The parameters that the file has set so far, each with its line.
+    parameters: Vec<(&'static str, usize)>,
+}
+
+impl Reader<'_> {
+    /// Reads the table at `path`. The parser offers it in two forms: `located` has the positions, and `table` the spellings.
+    fn walk(
+        &mut self,
+        located: &dyn TableLike,
+        table: &dyn TableLike,
+        path: &[String],
+    ) -> Result<(), Fatal> {
+        for ((key, item), (_, located_item)) in table.iter().zip(located.iter()) {
+            let place = self.place_of(located, key);
+            let name = resolve(path, key);
+            let tables = located_item.as_table_like().zip(item.as_table_like());
+            if let Some((located, entries)) = tables
+                && !takes_entries(&name)
+            {
+                self.walk(located, entries, &[path, &[key.to_owned()]].concat())?;
+                continue;
             }
-            Some(entries) => walk(entries, key, places, found)?,
-            None => leaves(&name, item, places.at(offset), found)?,
+            if let Some(row) = catalogue::find(name.as_bytes()) {
+                self.claim(row, path, place.line)
+                    .map_err(|why| Fatal::At(place.clone(), why))?;
+            }
+            match (tables, item) {
+                (Some((located, entries)), _) => {
+                    for (first, item) in entries.iter() {
+                        let place = self.place_of(located, first);
+                        self.add(&name, Some(first), item.as_value(), place)?;
+                    }
+                }
+                (None, Item::Value(Value::Array(array))) if OTHERS.contains(&name.as_str()) => {
+                    for value in array {
+                        self.add(&name, None, Some(value), place.clone())?;
+                    }
+                }
+                (None, _) => self.add(&name, None, item.as_value(), place)?,
+            }
         }
+        Ok(())
     }
-    Ok(())
+
+    fn place_of(&self, table: &dyn TableLike, key: &str) -> Location {
+        let span = table.key(key).and_then(|key| key.span());
+        let span = span.or_else(|| table.get(key)?.span());
+        self.places.at(span.map_or(0, |span| span.start))
+    }
+
+    /// Checks that a key in the table at `path` may set this parameter.
+    fn claim(&mut self, row: &Parameter, path: &[String], line: usize) -> Result<(), Reason> {
+        let name = row.name;
+        let is_foreign = |table: &&str| {
+            path.iter().any(|part| part.eq_ignore_ascii_case(table)) && !name.contains(table)
+        };
+        if let Some(table) = FEATURES.into_iter().find(is_foreign) {
+            let why =
+                format!("'{name}' is a setting of the whole server: move it out of [{table}]");
+            return Err(why.into());
+        }
+        if let Some((_, first)) = self.parameters.iter().find(|(set, _)| *set == name) {
+            return Err(format!("this key sets '{name}', which line {first} has set").into());
+        }
+        self.parameters.push((name, line));
+        Ok(())
+    }
+
+    /// Adds a directive. `first` is a word before those of the value, which is None for a table.
+    fn add(
+        &mut self,
+        name: &str,
+        first: Option<&str>,
+        value: Option<&Value>,
+        place: Location,
+    ) -> Result<(), Fatal> {
+        let rest = value
+            .ok_or(BAD_DIRECTIVE)
+            .and_then(|value| toml_value::words(value, name))
+            .map_err(|why| Fatal::At(place.clone(), why.into()))?;
+        let mut words = Vec::from_iter(first.map(Vec::from));
+        words.extend(rest);
+        if words.is_empty() {
+            words.push(Vec::new());
+        }
+        let name = name.into();
+        self.found.push(Directive { name, words, place });
+        Ok(())
+    }
 }
 
 /// True if the keys in a table of this name are arguments, not parts of parameter names.
@@ -134,90 +215,19 @@ pub(super) fn takes_entries(name: &str) -> bool {
         || catalogue::find(name.as_bytes()).is_some_and(|row| row.marks.has(Marks::MULTI))
 }
 
-/// Resolves a key to a parameter name: prefixed by the table's name if that is a known parameter, otherwise the key alone. `-`
-/// and `_` are equivalent.
-pub(super) fn resolve(prefix: &str, key: &str) -> String {
-    let key = key.to_ascii_lowercase();
-    let joined = format!("{prefix}-{key}").to_ascii_lowercase();
-    let spellings = |name: &str| {
-        [
-            name.to_owned(),
-            name.replace('_', "-"),
-            name.replace('-', "_"),
-        ]
+/// Resolves a key in the table at `path` to a parameter name. As many names of tables come before the key as give a known name.
+/// `-` and `_` are equivalent.
+pub(super) fn resolve(path: &[String], key: &str) -> String {
+    let spellings = |skipped: usize| {
+        let parts = path[skipped..].iter().map(String::as_str).chain([key]);
+        let name = Vec::from_iter(parts).join("-").to_ascii_lowercase();
+        [name.clone(), name.replace('_', "-"), name.replace('-', "_")]
     };
-    let known = |name: &String| {
+    let is_known = |name: &String| {
         catalogue::find(name.as_bytes()).is_some() || OTHERS.contains(&name.as_str())
     };
-    spellings(&joined)
-        .into_iter()
-        .chain(spellings(&key))
-        .find(known)
-        .unwrap_or(key)
-}
-
-fn leaves(
-    name: &str,
-    item: &Item,
-    place: Location,
-    found: &mut Vec<Directive>,
-) -> Result<(), Fatal> {
-    let refused = |why: &'static str| Fatal::At(place.clone(), why.into());
-    let separate = OTHERS.contains(&name);
-    let items: Vec<Item> = match item {
-        Item::Value(Value::Array(array)) if separate => {
-            array.iter().cloned().map(Item::Value).collect()
-        }
-        item => vec![item.clone()],
-    };
-    for item in items {
-        let mut words = Vec::new();
-        append(&item, name, &mut words).map_err(refused)?;
-        if words.is_empty() {
-            words.push(Vec::new());
-        }
-        found.push(Directive {
-            name: name.as_bytes().to_vec(),
-            words,
-            place: place.clone(),
-        });
-    }
-    Ok(())
-}
-
-/// Appends the words of a value. Strings are split if the parameter takes several words.
-///
-/// # Errors
-/// The value is a table, or has unbalanced quotes.
-pub(super) fn append(item: &Item, name: &str, into: &mut Vec<Vec<u8>>) -> Result<(), &'static str> {
-    match item {
-        Item::Value(Value::Array(array)) => {
-            for value in array {
-                append(&Item::Value(value.clone()), name, into)?;
-            }
-        }
-        Item::Value(Value::String(text)) => {
-            let single =
-                catalogue::find(name.as_bytes()).is_some_and(|row| !row.marks.has(Marks::MULTI));
-            let text = text.value().as_bytes();
-            if single || text.is_empty() {
-                into.push(text.to_vec());
-            } else {
-                into.extend(
-                    words::split(text).map_err(|_| "Unbalanced quotes in configuration line")?,
-                );
-            }
-        }
-        Item::Value(Value::Boolean(on)) => into.push(if *on.value() {
-            b"yes".to_vec()
-        } else {
-            b"no".to_vec()
-        }),
-        Item::Value(Value::Integer(number)) => into.push(number.value().to_string().into_bytes()),
-        Item::Value(Value::Float(number)) => into.push(number.value().to_string().into_bytes()),
-        _ => return Err("Bad directive or wrong number of arguments"),
-    }
-    Ok(())
+    let found = (0..=path.len()).flat_map(spellings).find(is_known);
+    found.unwrap_or_else(|| key.to_ascii_lowercase())
 }
 
 #[cfg(test)]
@@ -340,6 +350,27 @@ mod tests {
                     2
                 ),
                 line("rename-command", &["FLUSHALL", ""], 4)
+            ]
+        );
+    }
+
+    #[test]
+    fn a_key_in_a_table_overrides_no_other_setting() {
+        for (text, why) in [
+            ("[memcached]\nbind = '*'", "out of [memcached]"),
+            ("http.protected-mode = false", "out of [http]"),
+            ("[http.tls]\nport = 1", "out of [http]"),
+            ("port = 1\n[metrics]\nport = 2", "line 1 has set"),
+            ("slave_priority = 1\nreplica.priority = 2", "line 1 has set"),
+        ] {
+            let fault = directives(text.as_bytes(), &Origin::Stdin).expect_err(text);
+            assert!(fault.to_string().contains(why), "{fault}");
+        }
+        assert_eq!(
+            read("unixsocketperm = 0o660\n[plain.tls]\nport = 1"),
+            [
+                line("unixsocketperm", &["660"], 1),
+                line("plain-tls-port", &["1"], 3)
             ]
         );
     }

@@ -6,8 +6,8 @@ use super::catalogue;
 use super::parameter::{Marks, Parameter};
 use super::rewrite::{Extras, HEADER};
 use super::settings::Settings;
-use super::toml_file;
 use super::value::{Kind, Reason};
+use super::{toml_file, toml_value};
 use data::resp::words;
 use toml_edit::{Array, DocumentMut, Item, Table, TableLike, Value};
 
@@ -16,14 +16,7 @@ use toml_edit::{Array, DocumentMut, Item, Table, TableLike, Value};
 /// # Errors
 /// The old text is not valid TOML, or a value is not UTF-8 and can't be written as TOML.
 pub(crate) fn text(old: &[u8], settings: &Settings, extras: &Extras) -> Result<String, Reason> {
-    let old = std::str::from_utf8(old).map_err(|_| "TOML has to be UTF-8")?;
-    let document: DocumentMut = old
-        .parse()
-        .map_err(|error: toml_edit::TomlError| Reason::from(error.message().to_owned()))?;
-    let mut page = Page {
-        document,
-        has_header: old.lines().any(|line| line.trim() == HEADER),
-    };
+    let mut page = Page::read(old)?;
     let default = settings.defaults();
     for row in catalogue::rows() {
         page.put_parameter(row, settings, &default, extras.everything)?;
@@ -37,12 +30,37 @@ pub(crate) fn text(old: &[u8], settings: &Settings, extras: &Extras) -> Result<S
     Ok(page.document.to_string())
 }
 
+/// New text of the file, in which only this parameter is changed.
+///
+/// # Errors
+/// As for [`text`].
+pub(crate) fn text_with(
+    old: &[u8],
+    row: &Parameter,
+    settings: &Settings,
+) -> Result<String, Reason> {
+    let mut page = Page::read(old)?;
+    page.put_parameter(row, settings, &settings.defaults(), false)?;
+    Ok(page.document.to_string())
+}
+
 struct Page {
     document: DocumentMut,
     has_header: bool,
 }
 
 impl Page {
+    fn read(old: &[u8]) -> Result<Page, Reason> {
+        let old = std::str::from_utf8(old).map_err(|_| "TOML has to be UTF-8")?;
+        let document: DocumentMut = old
+            .parse()
+            .map_err(|error: toml_edit::TomlError| Reason::from(error.message().to_owned()))?;
+        Ok(Page {
+            document,
+            has_header: old.lines().any(|line| line.trim() == HEADER),
+        })
+    }
+
     fn put_parameter(
         &mut self,
         row: &Parameter,
@@ -52,7 +70,10 @@ impl Page {
     ) -> Result<(), Reason> {
         let lines = row.lines(settings, default);
         let places = self.places(row.name);
+        // The list would otherwise add to that of an included file.
+        let must_clear = row.marks.has(Marks::LIST) && !self.places("include").is_empty();
         if let [place] = places.as_slice()
+            && !must_clear
             && self.has_current_value(place, row, settings)
         {
             return Ok(());
@@ -62,7 +83,10 @@ impl Page {
         if places.is_empty() && !needed {
             return Ok(());
         }
-        let value = if lines.is_empty() {
+        let value = if must_clear {
+            let words = [Vec::new(), row.show(settings)];
+            Some(array(&words)?)
+        } else if lines.is_empty() {
             None
         } else {
             Some(value(row, settings, default)?)
@@ -81,13 +105,10 @@ impl Page {
         let Some((table, key)) = table_of(self.document.as_table_mut(), place) else {
             return false;
         };
-        let Some(item) = table.get(key) else {
+        let value = table.get(key).and_then(Item::as_value);
+        let Some(Ok(mut words)) = value.map(|value| toml_value::words(value, row.name)) else {
             return false;
         };
-        let mut words = Vec::new();
-        if item.is_table_like() || toml_file::append(item, row.name, &mut words).is_err() {
-            return false;
-        }
         if words.is_empty() {
             words.push(Vec::new());
         }
@@ -140,7 +161,7 @@ impl Page {
 
 fn find(table: &dyn TableLike, path: &mut Vec<String>, wanted: &str, found: &mut Vec<Vec<String>>) {
     for (key, item) in table.iter() {
-        let name = toml_file::resolve(path.last().map_or("", String::as_str), key);
+        let name = toml_file::resolve(path, key);
         let primary = catalogue::find(name.as_bytes()).map_or(name.as_str(), |row| row.name);
         path.push(key.to_owned());
         if primary == wanted {
@@ -201,10 +222,12 @@ fn value(row: &Parameter, settings: &Settings, default: &Settings) -> Result<Val
     })
 }
 
-/// An integer if the text is one, otherwise a string.
+/// An integer if it reads back as the same text, which `007` would not. Otherwise a string.
 fn scalar(text: &str) -> Value {
-    text.parse::<i64>()
-        .map_or_else(|_| Value::from(text), Value::from)
+    match text.parse::<i64>() {
+        Ok(number) if number.to_string() == text => Value::from(number),
+        _ => Value::from(text),
+    }
 }
 
 fn array(words: &[Vec<u8>]) -> Result<Value, Reason> {
@@ -290,7 +313,7 @@ mod tests {
         };
         let old =
             "user = [\"a on\"]\nhash-max-ziplist-entries = 1\n[x]\nhash-max-listpack-entries = 2\n";
-        let settings = read(old.as_bytes());
+        let settings = read(b"hash-max-listpack-entries 2");
         let new = text(old.as_bytes(), &settings, &extras).expect("the text is TOML");
         assert!(
             new.starts_with("user = [\"default on nopass\"]\nhash-max-ziplist-entries = 2\n"),

@@ -7,7 +7,8 @@ use crate::overlay;
 use crate::state_place::ClaimedFile;
 use config::Settings;
 use config::directive::Directive;
-use config::rewrite::{replace, replace_private, sentinel_text};
+use config::replace::replace;
+use config::rewrite::sentinel_text;
 use parking_lot::Mutex;
 use rustix::fs::{Access, access};
 use std::io::{self, ErrorKind};
@@ -120,8 +121,7 @@ impl StateFile {
                 place
             }
         };
-        // Commands may have set passwords.
-        replace_private(&place.path, &text)
+        replace(&place.path, &text)
     }
 
     fn save_in_configuration(

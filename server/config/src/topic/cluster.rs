@@ -91,7 +91,7 @@ topic! {
         announce_bus_port: u16 = 0, "cluster-announce-bus-port", PORT;
         /// Hosts and client ports at which this node searches for known nodes that have changed their addresses. A name may have
         /// many addresses.
-        seeds: Vec<Seed> = Vec::new(), "cluster-seeds", Kind::Special("host:port .."), [MULTI | DARTER];
+        seeds: Vec<Seed> = Vec::new(), "cluster-seeds", Kind::Special("host:port .."), [LIST | DARTER];
         /// Interval of pings on the cluster bus in milliseconds; 0 uses the default.
         ping_interval: i64 = 0, "cluster-ping-interval", WIDE_NATURAL, [HIDDEN];
     }

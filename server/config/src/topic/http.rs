@@ -13,9 +13,9 @@ topic! {
         /// TCP port for /healthz, /readyz, /metrics and the status page; 0 disables them.
         port: u16 = 0, "http-port", PORT, [IMMUTABLE | DARTER];
         /// Addresses of that port; by default those that `bind` has at the start.
-        bind: Addresses = Addresses(Vec::new()), "http-bind", Kind::Special("address .."), [MULTI | IMMUTABLE | DARTER];
+        bind: Addresses = Addresses(Vec::new()), "http-bind", Kind::Special("address .."), [LIST | IMMUTABLE | DARTER];
         /// Host names under which browsers may open the status page, besides localhost and the machine's name; `*` allows all.
-        hosts: Addresses = Addresses(Vec::new()), "http-hosts", Kind::Special("name .."), [MULTI | DARTER];
+        hosts: Addresses = Addresses(Vec::new()), "http-hosts", Kind::Special("name .."), [LIST | DARTER];
         /// Requires the login of a user who may run INFO for /metrics.
         metrics_auth: bool = false, "http-metrics-auth", Kind::Switch, [DARTER];
     }

@@ -78,7 +78,7 @@ topic! {
             Kind::Choice(EvictionPolicy::WORDS);
         /// Databases and key prefixes that are never evicted, such as `db:1 prefix:bull:`. In a prefix, `%` and two hexadecimal
         /// digits stand for any byte.
-        protect: Protection = Protection::default(), "maxmemory-protect", Kind::Special("db:number prefix:text .."), [MULTI | DARTER];
+        protect: Protection = Protection::default(), "maxmemory-protect", Kind::Special("db:number prefix:text .."), [LIST | DARTER];
         /// Compresses the least used values in memory when `maxmemory` is nearly reached, before any key is evicted.
         compression: bool = false, "maxmemory-compression", Kind::Switch, [DARTER];
         /// Suspends eviction and active expiry while a tool imports data. A change of the role turns it off.

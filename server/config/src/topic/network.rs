@@ -1,6 +1,7 @@
 //! Addresses, ports and connections.
 
 use super::{NATURAL, PORT};
+use crate::Settings;
 use crate::value::{FileMode, Kind, Reason, Text, Value, ValueLine};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -47,7 +48,7 @@ topic! {
         maxclients_reserved: u32 = 0, "maxclients-reserved", Kind::Integer(0, u32::MAX as i128), [OWN];
         /// Addresses and subnets of operators, replicas, Sentinels and health checks, which may use `maxclients-reserved`. The
         /// word `unix` stands for the unix socket.
-        priority_subnets: Subnets = Subnets::default(), "priority-subnets", Kind::Special("address/bits .."), [MULTI | OWN];
+        priority_subnets: Subnets = Subnets::default(), "priority-subnets", Kind::Special("address/bits .."), [LIST | OWN];
     }
 }
 
@@ -55,6 +56,27 @@ impl Network {
     /// Idle time before the first keepalive probe; None if there are no probes.
     pub fn keepalive(&self) -> Option<Duration> {
         (self.tcp_keepalive > 0).then(|| Duration::from_secs(self.tcp_keepalive.into()))
+    }
+
+    /// Lowers `maxclients` to what the system allows. A large reserve shrinks with it, or it could leave no room for applications.
+    pub fn lower_maxclients(&mut self, allowed: u32) {
+        let reserved = u64::from(self.maxclients_reserved);
+        let same_share = reserved * u64::from(allowed) / u64::from(self.maxclients);
+        let largest = same_share.max(u64::from(allowed / 10));
+        self.maxclients_reserved = reserved.min(largest) as u32;
+        self.maxclients = allowed;
+    }
+}
+
+impl Settings {
+    /// The parameter and the reason, if more connections are reserved than there are.
+    pub(crate) fn conflict_with_reserve(&self) -> Option<(&'static str, &'static str)> {
+        let network = &self.network;
+        let is_reserved = !network.priority_subnets.is_empty();
+        (is_reserved && network.maxclients_reserved > network.maxclients).then_some((
+            "maxclients-reserved",
+            "it is above maxclients, so every application would be refused",
+        ))
     }
 }
 

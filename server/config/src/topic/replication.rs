@@ -72,7 +72,7 @@ topic! {
         replicaof: Option<Primary> = None, "replicaof" / "slaveof", Kind::Special("host port"), [IMMUTABLE | MULTI];
         /// Group and addresses of Sentinels that are asked for the primary at the start. This server follows it, unless the
         /// address is its own. If no Sentinel answers, the role is as configured.
-        sentinels: Option<SentinelGroup> = None, "sentinels", Kind::Special("group host:port .."), [IMMUTABLE | MULTI | DARTER];
+        sentinels: Option<SentinelGroup> = None, "sentinels", Kind::Special("group host:port .."), [IMMUTABLE | LIST | DARTER];
         /// Configuration file of a Sentinel that this server runs as a child process. Without `sentinels`, the server asks the
         /// Sentinels in this file for the primary.
         with_sentinel: Option<Text> = None, "with-sentinel", Kind::Text, [IMMUTABLE | DARTER];

@@ -101,6 +101,16 @@ impl Tls {
 }
 
 impl Settings {
+    /// The parameter and the reason, if other servers would get in clear text what clients of `plain-tls-port` have encrypted.
+    pub(crate) fn conflict_with_forwarding(&self) -> Option<(&'static str, &'static str)> {
+        let is_encrypted = self.tls.replication && (self.tls.cluster || !self.cluster.enabled);
+        (self.tls.plain_port != 0 && !is_encrypted).then_some((
+            "plain-tls-port",
+            "its clients' passwords and data go on to other servers, so it needs tls-replication yes, and in a cluster \
+             tls-cluster yes",
+        ))
+    }
+
     /// The port by which operators know this server.
     pub fn main_port(&self) -> u16 {
         self.port_for(self.network.port == 0)
