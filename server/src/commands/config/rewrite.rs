@@ -3,14 +3,17 @@
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::sessions::Connection;
 use acl::file::declaration;
 use config::commands::ADMIN;
+use config::load::Source;
 use config::rewrite::{self, Extras, Fault};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
 use engine::command::row::{ON_ALL_NODES, row};
 use engine::command::spec::{Arity, Command, Docs};
+use engine::command::table::table;
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 
@@ -32,12 +35,43 @@ pub(super) const REWRITE: Command = Command {
 };
 
 pub(super) fn rewrite(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    if is_part_of_role_change(call.connection) {
+        return write_on_core_0(call, save_role);
+    }
     rewrite_file(call, false)
+}
+
+/// True if a Sentinel sends this command to make a new role last. No operator has asked to overwrite the file then.
+///
+/// Sentinels give their connections a name. As an ACL can deny that, their transaction is recognized, too.
+fn is_part_of_role_change(client: &Connection) -> bool {
+    let name = client.options.name();
+    let is_queued_at = |place: usize, name: &str| {
+        let command = client.transaction.running_command(place);
+        command.is_some() && command == table().by_original_name(name.as_bytes())
+    };
+    name.starts_with(b"sentinel-") && name.ends_with(b"-cmd")
+        || (is_queued_at(0, "slaveof") || is_queued_at(0, "replicaof"))
+            && is_queued_at(1, "config|rewrite")
+}
+
+fn save_role(context: &CoreContext) -> Result<(), Fault> {
+    let source = &context.process.instance.source;
+    logged(source, rewrite::save_role(&context.settings, source))
 }
 
 /// Asks core 0 to write the file, see [`rewrite_configuration`].
 pub(in crate::commands) fn rewrite_file(call: &mut Call<'_>, everything: bool) -> Done {
-    let write = move |core: &mut ServerCore| rewrite_configuration(&core.context, everything);
+    write_on_core_0(call, move |context| {
+        rewrite_configuration(context, everything)
+    })
+}
+
+fn write_on_core_0(
+    call: &mut Call<'_>,
+    write: impl Fn(&CoreContext) -> Result<(), Fault> + Clone + Send + 'static,
+) -> Done {
+    let write = move |core: &mut ServerCore| write(&core.context);
     let (context, waiting) = (&mut call.core.context, call.waiting);
     context.ask_one(ShardId(0), write, move |core, written| match written {
         Ok(()) => core.reply_ok(waiting),
@@ -62,7 +96,10 @@ pub(crate) fn rewrite_configuration(context: &CoreContext, everything: bool) -> 
         everything,
     };
     let source = &context.process.instance.source;
-    let written = rewrite::rewrite(&context.settings, source, &extras);
+    logged(source, rewrite::rewrite(&context.settings, source, &extras))
+}
+
+fn logged(source: &Source, written: Result<(), Fault>) -> Result<(), Fault> {
     let file = source.path().map(|path| path.display().to_string());
     match &written {
         Ok(()) => tracing::info!(file, "CONFIG REWRITE executed with success."),
