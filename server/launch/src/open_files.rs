@@ -127,13 +127,19 @@ pub fn prepare(settings: &mut Settings, cores: u16) -> Result<(), String> {
             "Your current 'ulimit -n' of {limit} is not enough for the server to start. Please increase your open file limit to at least {needed}. Exiting."
         ));
     }
-    let wanted = std::mem::replace(&mut settings.network.maxclients, few.clients);
+    let network = &mut settings.network;
+    let (wanted, reserved) = (network.maxclients, network.maxclients_reserved);
+    network.lower_maxclients(few.clients);
     tracing::warn!(
         "maxclients {wanted} needs {needed} open files, and the system allows {limit} ({}): maxclients has been reduced to {}. \
          Raise the hard limit (`ulimit -Hn`, LimitNOFILE= of systemd, --ulimit nofile= of Docker) for more.",
         few.error,
         few.clients
     );
+    if network.maxclients_reserved < reserved {
+        let reserved = network.maxclients_reserved;
+        tracing::warn!("With it, maxclients-reserved has been reduced to {reserved}.");
+    }
     Ok(())
 }
 
