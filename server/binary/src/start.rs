@@ -52,6 +52,8 @@ pub(crate) fn launch(
         true => Mode::Sentinel,
         false => Mode::Server,
     };
+    // Loading creates the log file.
+    launch::file_modes::make_private();
     let mut loaded = load::load(&sources, &mut io::stdin().lock())
         .map_err(|fault| Ended::Failed(fault.to_string()))?;
     // Failures have the format of the log from here on, although the log begins later.

@@ -8,6 +8,7 @@
 pub mod banner;
 pub mod crash;
 pub mod daemonize;
+pub mod file_modes;
 pub mod listeners;
 mod log_line;
 pub mod logging;

@@ -32,6 +32,10 @@ impl PidFile {
     pub fn write(path: PathBuf) -> io::Result<Self> {
         let content = format!("{}\n", std::process::id());
         fs::write(&path, &content)?;
+        if let Some(mode) = crate::file_modes::inherited(0o644) {
+            // Monitors read it as other users. A file of another owner keeps its mode.
+            let _ = fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(mode));
+        }
         Ok(Self { path, content })
     }
 }

@@ -104,6 +104,7 @@ pub fn open_for_thread(port: u16, settings: &Settings) -> Result<Vec<OwnedFd>, C
 fn open_path(path: &Arc<Path>, settings: &Settings) -> Result<Arc<OwnedFd>, CannotListen> {
     let network = &settings.network;
     let mode = (network.unixsocketperm.0 != 0).then_some(network.unixsocketperm.0);
+    let mode = mode.or_else(|| crate::file_modes::inherited(0o777));
     let socket = open_unix(path, mode, network.tcp_backlog).map_err(|error| {
         CannotListen(format!(
             "Failed opening Unix socket: bind: {error} ({})",
