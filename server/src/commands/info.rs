@@ -13,6 +13,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use reports::commands::OF_ALL_SHARDS;
+use reports::info::audience::Audience;
 use reports::info::section::Wanted;
 use runtime::waiting::Waiting;
 
@@ -39,7 +40,8 @@ pub(super) const INFO: Command = Command {
 
 /// INFO [section ..]
 fn info(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    let (wanted, waiting) = (Wanted::read(args), call.waiting);
+    let audience = Audience::of(call.connection.login.user(), call.connection.db);
+    let (wanted, waiting) = (Wanted::read(args, audience), call.waiting);
     let is_plain = call.connection.forwarding.takes_part();
     answer(&mut call.core.context, waiting, wanted, is_plain);
     Ok(Answered::Later)

@@ -3,6 +3,7 @@
 use super::Exchange;
 use super::request::Request;
 use super::response::{Response, Status};
+use crate::info::audience::Audience;
 use crate::records::audit;
 use crate::records::identity::ClientIdentity;
 use acl::check::may_run;
@@ -51,12 +52,19 @@ impl Access<'_> {
         }
     }
 
-    /// Admits a reader of the metrics.
-    pub(super) fn check_metrics(&self) -> Result<(), Response> {
-        match self.settings.http.metrics_auth {
-            true => self.check_user(&["INFO"]).map(drop),
-            false => Ok(()),
+    /// Admits a reader of the metrics. One without a valid login gets only figures, or with `http-metrics-auth` nothing.
+    pub(super) fn check_metrics(&self) -> Result<Audience, Response> {
+        let user = match self.check_user(&["INFO"]) {
+            Ok(user) => user,
+            Err(refusal) if self.settings.http.metrics_auth => return Err(refusal),
+            Err(_) => return Ok(Audience::Anonymous),
+        };
+        // Where no password is needed, a web site could read the metrics through its visitor's browser.
+        let is_foreign = |host| !is_own_host(host, self.settings);
+        if user.needs_no_password() && self.request.host.is_some_and(is_foreign) {
+            return Ok(Audience::Anonymous);
         }
+        Ok(Audience::of(&user, DbIndex(0)))
     }
 
     fn check_user(&self, commands: &[&str]) -> Result<Arc<User>, Response> {
@@ -134,7 +142,7 @@ pub(super) fn has_any_open_port(settings: &Settings) -> bool {
 }
 
 /// The first command that the user may not run. Commands that the server lacks, as a Sentinel lacks SLOWLOG, are skipped.
-pub(super) fn first_denied<'c>(user: &User, db: DbIndex, commands: &[&'c str]) -> Option<&'c str> {
+pub(crate) fn first_denied<'c>(user: &User, db: DbIndex, commands: &[&'c str]) -> Option<&'c str> {
     commands.iter().copied().find(|line| {
         let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
         // The search is by the original name, which `rename-command` does not change.

@@ -11,7 +11,7 @@
 //! - Cores only copy their figures. The thread formats them, once for all requests that wait.
 //! - At most one report and one reading are being collected, however many requests arrive.
 
-mod access;
+pub(crate) mod access;
 mod analysis;
 mod exchange;
 mod history;

@@ -9,9 +9,11 @@ use super::service::Sources;
 use super::warnings::{Severity, UNANSWERED, WARNINGS};
 use super::{page, status};
 use crate::info::Report;
+use crate::info::audience::Audience;
 use crate::info::families::{Families, Family, counter, gauge};
 use crate::info::other_sources::UP;
 use cluster::describe::Overview;
+use engine::shard::DbIndex;
 
 const READY: Family = gauge("darter_ready", "1 if /readyz succeeds.");
 const WARNING: Family = gauge(
@@ -28,10 +30,10 @@ const WAIT: Family = counter(
 );
 
 /// A document that needs a report.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Document {
-    Metrics,
-    Status,
+    Metrics(Audience),
+    Status(Audience),
 }
 
 /// The way in which a request is answered.
@@ -68,14 +70,15 @@ pub(super) fn route(
     match access.request.path {
         "/healthz" => probe(probes.health(&sources.threads, &vitals())),
         "/readyz" => probe(probes.readiness(&vitals())),
-        "/metrics" => access
-            .check_metrics()
-            .and(Ok(Route::AfterReport(Document::Metrics))),
+        "/metrics" => Ok(Route::AfterReport(Document::Metrics(
+            access.check_metrics()?,
+        ))),
         "/" => access.check_page().map(|_| Route::Now(page::response())),
         "/analysis.json" => Ok(Route::AfterAnalysis(Viewer(access.check_page()?))),
-        "/status.json" => access
-            .check_page()
-            .and(Ok(Route::AfterReport(Document::Status))),
+        "/status.json" => {
+            let audience = Audience::of(&*access.check_page()?, DbIndex(0));
+            Ok(Route::AfterReport(Document::Status(audience)))
+        }
         _ => Err(Response::text(
             Status::NotFound,
             "The paths are /, /metrics, /healthz and /readyz",
@@ -88,7 +91,7 @@ const METRICS_TYPE: &str = "text/plain; version=0.0.4";
 impl Document {
     /// The response if the cores give no report. Prometheus drops the body of an error, so the metrics succeed, and tell the problem.
     pub(super) fn without_report(self) -> Response {
-        if self == Document::Status {
+        if matches!(self, Document::Status(_)) {
             return Response::text(
                 Status::Unavailable,
                 "A core does not answer. It runs a slow command, or hangs",
@@ -111,14 +114,18 @@ impl Document {
 
     pub(super) fn write(self, facts: &Facts<'_>) -> Response {
         match self {
-            Document::Metrics => Response::document(METRICS_TYPE, metrics(facts)),
-            Document::Status => Response::document("application/json", status::write(facts)),
+            Document::Metrics(audience) => {
+                Response::document(METRICS_TYPE, metrics(facts, audience))
+            }
+            Document::Status(audience) => {
+                Response::document("application/json", status::write(facts, audience))
+            }
         }
     }
 }
 
-fn metrics(facts: &Facts<'_>) -> String {
-    let mut families = facts.report.families(facts.cluster);
+fn metrics(facts: &Facts<'_>, audience: Audience) -> String {
+    let mut families = facts.report.families(facts.cluster, audience);
     families.add(READY, &[], u8::from(facts.readiness.is_ok()));
     for warning in WARNINGS {
         let applies = u8::from((warning.applies)(facts));

@@ -27,6 +27,7 @@ use runtime::net::{
 };
 use runtime::threads::Threads;
 use runtime::tls::Session;
+use std::collections::HashMap;
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::OwnedFd;
@@ -386,16 +387,13 @@ impl Service {
             history: &self.history,
             readiness: self.probes.readiness(vitals),
         };
-        let (mut metrics, mut status) = (None, None);
+        let mut written = HashMap::new();
         for connection in &mut self.connections {
             if let Stage::Waiting(document, number) = connection.stage
                 && number <= self.reports
             {
-                let written = match document {
-                    Document::Metrics => &mut metrics,
-                    Document::Status => &mut status,
-                };
-                connection.respond(ops, written.get_or_insert_with(|| document.write(&facts)));
+                let response = written.entry(document);
+                connection.respond(ops, response.or_insert_with(|| document.write(&facts)));
             }
         }
     }

@@ -4,6 +4,7 @@ use super::history::{History, Point};
 use super::routes::Facts;
 use super::warnings::WARNINGS;
 use crate::info::Report;
+use crate::info::audience::Audience;
 use crate::info::metrics::CoreFigures;
 use crate::records::client_stats::{ClientLoad, GroupedBy};
 use crate::records::identity::ClientIdentity;
@@ -23,7 +24,7 @@ use storage::aof::state::Phase;
 const MOST_SLOW_COMMANDS: usize = 20;
 const MOST_COSTLY_COMMANDS: usize = 8;
 
-pub(super) fn write(facts: &Facts<'_>) -> String {
+pub(super) fn write(facts: &Facts<'_>, audience: Audience) -> String {
     let report = facts.report;
     let (settings, keys) = (&report.settings, report.sum.all_databases());
     let mut warnings = Vec::from_iter(WARNINGS.iter().filter(|it| (it.applies)(facts)));
@@ -57,7 +58,7 @@ pub(super) fn write(facts: &Facts<'_>) -> String {
         "commands": costly_commands(report),
         "slow": slow_commands(report),
         "errors": errors(report),
-        "loads": client_loads(report),
+        "loads": client_loads(report, audience),
         "primary": primary(facts),
         "replicas": replicas,
         "nodes": facts.cluster.map(nodes),
@@ -175,8 +176,8 @@ pub(super) fn client_fields(client: &ClientIdentity) -> Value {
     })
 }
 
-fn client_loads(report: &Report) -> Option<Value> {
-    let stats = report.client_stats()?;
+fn client_loads(report: &Report, audience: Audience) -> Option<Value> {
+    let stats = report.client_stats(audience)?;
     let row = |(name, load): (&[u8], ClientLoad)| {
         json!({
             "name": readable(name),

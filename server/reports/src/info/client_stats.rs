@@ -1,4 +1,5 @@
-//! `# Clientstats`: the load of each user, client name and host. Empty without `client-stats`.
+//! `# Clientstats`: the load of each user, client name and host. Empty without `client-stats`, and for users who may not
+//! run CLIENT LIST.
 
 use super::families::{Family, Labels, counter};
 use super::{Report, Text};
@@ -23,7 +24,7 @@ const DISCONNECTIONS: Family = counter(
 );
 
 pub(super) fn write(report: &Report, text: &mut Text) {
-    let Some(stats) = report.client_stats() else {
+    let Some(stats) = report.client_stats(text.audience) else {
         return;
     };
     for by in GroupedBy::ALL {

@@ -3,8 +3,9 @@
 //! A command that runs on several shards counts as one call; its time is the sum over all shards. Commands are not timed while
 //! `latency-tracking` is off.
 
+use super::audience::Audience;
 use super::families::{Family, Kind, Labels, counter};
-use super::{Report, Text};
+use super::{Report, Text, error_codes};
 use engine::command::table::table;
 use engine::resp::fixed_point::FixedPoint;
 use std::fmt::Write;
@@ -53,9 +54,17 @@ pub(super) fn write_counts(report: &Report, text: &mut Text) {
 }
 
 pub(super) fn write_errors(report: &Report, text: &mut Text) {
+    let mut hidden = 0;
     for (code, count) in &report.sum.errors {
+        if text.audience == Audience::Anonymous && !error_codes::is_own(code) {
+            hidden += count;
+            continue;
+        }
         text.line(&format!("errorstat_{code}"), format_args!("count={count}"));
         text.sample(ERRORS, &[("err", code)], count);
+    }
+    if hidden > 0 {
+        text.sample(ERRORS, &[("err", &error_codes::OTHER)], hidden);
     }
 }
 

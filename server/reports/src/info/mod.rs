@@ -3,12 +3,14 @@
 //! The rows of the sections also name their metrics for Prometheus, so that a figure has one source: see `text.rs`.
 
 pub mod account;
+pub mod audience;
 pub mod budgets;
 mod client_stats;
 pub mod clients;
 mod commands;
 mod cores;
 pub mod cpu;
+mod error_codes;
 pub(crate) mod families;
 mod key_sizes;
 mod keyspace;
@@ -34,6 +36,7 @@ pub mod usage;
 use crate::instance::Instance;
 use crate::records::Records;
 use crate::records::client_stats::ClientStats;
+use audience::Audience;
 use cluster::describe::Overview;
 use config::Settings;
 use engine::command::table::CommandId;
@@ -98,11 +101,9 @@ impl Report {
             .filter(|(_, metrics)| metrics.is_used())
     }
 
-    /// A copy of the loads, as cores wait for their lock. None without `client-stats`.
-    pub(crate) fn client_stats(&self) -> Option<ClientStats> {
-        self.settings
-            .slow_log
-            .client_stats
+    /// A copy of the loads, as cores wait for their lock. None without `client-stats`, or if the audience may not see them.
+    pub(crate) fn client_stats(&self, audience: Audience) -> Option<ClientStats> {
+        (self.settings.slow_log.client_stats && audience == Audience::ClientList)
             .then(|| self.records.client_stats.lock().clone())
     }
 
@@ -120,7 +121,7 @@ impl Report {
 
     /// Writes the selected sections in their order.
     pub fn text(&self, wanted: &Wanted) -> String {
-        let mut text = Text::for_info();
+        let mut text = Text::for_info(wanted.audience);
         for section in self
             .sections()
             .iter()
@@ -133,8 +134,8 @@ impl Report {
     }
 
     /// The metrics of all sections, and those that redis_exporter gets from other commands.
-    pub(crate) fn families(&self, cluster: Option<&Overview>) -> Families {
-        let mut text = Text::for_metrics();
+    pub(crate) fn families(&self, cluster: Option<&Overview>, audience: Audience) -> Families {
+        let mut text = Text::for_metrics(audience);
         for section in self.sections() {
             (section.write)(self, &mut text);
         }

@@ -1,5 +1,6 @@
 //! The sections of INFO and the selection of them by a client.
 
+use super::audience::Audience;
 use super::{
     Report, Text, client_stats, clients, commands, cores, cpu, key_sizes, keyspace, memcached,
     memory, modules, persistence, replication, search, sentinel, server, stats, tiering,
@@ -89,11 +90,12 @@ pub(super) const SENTINEL_SECTIONS: &[Section] = &[
 /// Sections selected by a client.
 pub struct Wanted {
     names: Vec<String>,
+    pub(super) audience: Audience,
 }
 
 impl Wanted {
     /// Reads the arguments of INFO. Without arguments `default` is selected; unknown names select nothing.
-    pub fn read(args: &Args<'_>) -> Self {
+    pub fn read(args: &Args<'_>, audience: Audience) -> Self {
         let words = args.skip(1);
         let mut names: Vec<String> = words
             .iter()
@@ -102,7 +104,7 @@ impl Wanted {
         if names.is_empty() {
             names.push("default".to_owned());
         }
-        Wanted { names }
+        Wanted { names, audience }
     }
 
     fn has(&self, name: &str) -> bool {
@@ -147,7 +149,7 @@ mod tests {
 
     fn titles(line: &str) -> Vec<&'static str> {
         let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
-        let wanted = Wanted::read(&words.as_args());
+        let wanted = Wanted::read(&words.as_args(), Audience::Info);
         SECTIONS
             .iter()
             .filter(|section| wanted.holds(section))

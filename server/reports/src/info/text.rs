@@ -7,6 +7,7 @@
 //! ```
 //! Names that begin with `redis_` have the type and the labels that redis_exporter gives them.
 
+use super::audience::Audience;
 use super::families::{Families, Family, Kind, Labels};
 use super::ratio;
 use engine::appender::push_field;
@@ -18,6 +19,7 @@ use std::ops::Range;
 
 /// Collects the lines of INFO, and the metrics if they are requested.
 pub(crate) struct Text {
+    pub(super) audience: Audience,
     lines: String,
     families: Option<Families>,
 }
@@ -80,17 +82,18 @@ field_values!(FixedPoint, config::value::Text, std::slice::EscapeAscii<'_> => |v
 field_values!(ReplicationId, ReplicationOffset, members::Report => |value| format_args!("{value}"));
 
 impl Text {
-    pub(super) fn for_info() -> Self {
+    pub(super) fn for_info(audience: Audience) -> Self {
         Text {
+            audience,
             lines: String::with_capacity(12 << 10),
             families: None,
         }
     }
 
-    pub(super) fn for_metrics() -> Self {
+    pub(super) fn for_metrics(audience: Audience) -> Self {
         Text {
             families: Some(Families::default()),
-            ..Text::for_info()
+            ..Text::for_info(audience)
         }
     }
 

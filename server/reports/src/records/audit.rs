@@ -14,9 +14,19 @@ use engine::command::traits::{Secrets, Traits};
 use engine::resp::words::push_quoted;
 use engine::shard::DbIndex;
 use engine::user_data::UserData;
+use parking_lot::Mutex;
+use runtime::clock::Instant;
+use std::time::Duration;
 
 /// Number of words of a command that a line has at most.
 const MAX_WORDS: usize = 32;
+
+/// Number of failed logins that get a line in each [`LOGIN_PERIOD`]. Anyone who reaches a port could otherwise fill the disk.
+const MAX_LOGGED_LOGINS: u64 = 32;
+const LOGIN_PERIOD: Duration = Duration::from_secs(60);
+
+/// The beginning of the current period, and the number of its failed logins.
+static FAILED_LOGINS: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
 
 /// True for administrative commands, and for writes that name no keys, such as FLUSHALL.
 pub fn is_audited(command: CommandId) -> bool {
@@ -110,6 +120,15 @@ pub fn log(event: &str, client: &ClientIdentity) {
 
 /// Logs a failed login. `user` is None unless it exists: people type their password in the place of the name.
 pub fn log_failed_login(user: Option<&[u8]>, client: &ClientIdentity) {
+    let count = count_failed_login();
+    if count == MAX_LOGGED_LOGINS + 1 {
+        tracing::warn!(
+            "Audit: further logins have failed. For up to a minute, only ACL LOG and acl_access_denied_auth count them"
+        );
+    }
+    if count > MAX_LOGGED_LOGINS {
+        return;
+    }
     match user {
         Some(name) => log(
             &format!(
@@ -120,4 +139,13 @@ pub fn log_failed_login(user: Option<&[u8]>, client: &ClientIdentity) {
         ),
         None => log("failed login as an unknown user", client),
     }
+}
+
+/// Counts a failed login, and returns its number within the current period.
+fn count_failed_login() -> u64 {
+    let mut period = FAILED_LOGINS.lock();
+    period.take_if(|(begun, _)| begun.elapsed() >= LOGIN_PERIOD);
+    let (_, count) = period.get_or_insert_with(|| (Instant::now(), 0));
+    *count += 1;
+    *count
 }
