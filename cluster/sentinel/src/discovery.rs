@@ -5,13 +5,30 @@ use super::action::Level;
 use super::hello::Hello;
 use super::notice;
 use super::peer::Voter;
+use super::trust::Origin;
 
 /// Time after which the name of an announced primary is looked up again, in milliseconds.
 const NAME_PERIOD: i64 = 10_000;
 
 impl Sentinel {
-    /// Handles a hello message from a server's channel, or one that a Sentinel has sent directly.
-    pub(super) fn take_hello(&mut self, message: &[u8]) {
+    /// Handles a hello message that a client of this Sentinel has sent.
+    pub(super) fn take_direct_hello(&mut self, message: &[u8]) {
+        match self.peers.signer {
+            Some(_) => self.take_hello(message, Origin::Member),
+            None => self.take_hello(message, Origin::OpenPort),
+        }
+    }
+
+    /// Handles a hello message from a server's channel.
+    pub(super) fn take_published_hello(&mut self, message: &[u8]) {
+        let signer = self.peers.signer.as_ref();
+        match signer.and_then(|signer| signer.verify(message)) {
+            Some(signed) => self.take_hello(signed, Origin::Member),
+            None => self.take_hello(message, Origin::Channel),
+        }
+    }
+
+    fn take_hello(&mut self, message: &[u8], origin: Origin) {
         let Some(hello) = Hello::parse(message) else {
             return;
         };
@@ -22,7 +39,11 @@ impl Sentinel {
         if !self.groups.contains_key(&hello.group) || has_name && !self.cx.options.resolves_names {
             return;
         }
-        self.find_sentinel(&hello);
+        if origin != Origin::Channel || self.peers.signer.is_none() {
+            self.find_sentinel(&hello);
+        } else if !self.knows_sender(&hello) {
+            return self.introduce_to(&hello);
+        }
         let Some(group) = self.groups.get_mut(&hello.group) else {
             return;
         };
@@ -35,8 +56,35 @@ impl Sentinel {
             cx.names
                 .refresh(&hello.primary, NAME_PERIOD, cx.now, &mut cx.out);
         }
-        group.learn_epoch(hello.epoch, &mut self.cx);
-        group.learn_config(&hello, &mut self.cx);
+        if group.believes(&hello, origin, &self.cx) {
+            group.learn_epoch(hello.epoch, &mut self.cx);
+            group.learn_config(&hello, &mut self.cx);
+        }
+    }
+
+    /// True if the sender is a Sentinel of its group, at its known address.
+    fn knows_sender(&self, hello: &Hello) -> bool {
+        let (group, peer) = (self.groups.get(&hello.group), self.peers.get(&hello.id));
+        group.is_some_and(|group| group.voters.contains_key(&hello.id))
+            && peer.is_some_and(|peer| self.cx.names.leads_to(&peer.address, &hello.sender))
+    }
+
+    /// Signs the next hello messages, so that an unknown Sentinel that has the password logs in here.
+    fn introduce_to(&mut self, hello: &Hello) {
+        let cx = &mut self.cx;
+        let Some(group) = self.groups.get_mut(&hello.group) else {
+            return;
+        };
+        // Its own messages repeat as long as it is unknown, and a flood of them must not cause a flood of ours.
+        if !group.has_heard_stranger(cx) {
+            group.greet_again();
+            let line = format!(
+                "{}: the Sentinel at {} counts once it has shown that it has the password of the Sentinels",
+                group.name, hello.sender
+            );
+            cx.log_about(&hello.sender, Level::Notice, line);
+        }
+        group.stranger_heard = Some(cx.now);
     }
 
     fn find_sentinel(&mut self, hello: &Hello) {

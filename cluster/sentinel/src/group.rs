@@ -21,6 +21,7 @@ use super::peer::{Peers, Voter};
 use super::periods::Periods;
 use super::saves::Outcome;
 use super::server::{Down, SHORT_INFO_PERIOD, Server, ServerId};
+use super::trust::Signer;
 
 /// Options of a group. Times are in milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,6 +84,8 @@ pub(super) struct Group {
     pub(super) adopted: Option<SaveId>,
     /// What other Sentinels say about those that are gone.
     pub(super) census: Census,
+    /// Time of the last hello message of a Sentinel that has not shown that it has the password.
+    pub(super) stranger_heard: Option<SteadyMillis>,
 }
 
 impl Group {
@@ -107,6 +110,7 @@ impl Group {
             adoption: None,
             adopted: None,
             census: Census::default(),
+            stranger_heard: None,
         }
     }
 
@@ -207,8 +211,13 @@ impl Group {
             return;
         }
         let news = self.news(port, cx);
+        let signer = peers.signer.clone().filter(|_| self.has_heard_stranger(cx));
         let group = &self.name;
-        let mut send = |link: &mut Link, access: &Access, greeted: &mut Option<_>, groups| {
+        let mut send = |link: &mut Link,
+                        access: &Access,
+                        greeted: &mut Option<_>,
+                        groups,
+                        signer: Option<&Signer>| {
             let is_due = greeted.is_none_or(|at| cx.age(at) > cx.periods.publish);
             let request = Request::Hello {
                 group: group.clone(),
@@ -221,8 +230,11 @@ impl Group {
                 return;
             };
             let message = format!("{host},{news}");
-            let bytes = access.encode(&["PUBLISH", HELLO_CHANNEL, &message]);
-            link.send(request, bytes, cx);
+            let signed = signer.map(|signer| signer.sign(&message));
+            for message in signed.iter().chain([&message]) {
+                let bytes = access.encode(&["PUBLISH", HELLO_CHANNEL, message]);
+                link.send(request.clone(), bytes, cx);
+            }
             *greeted = Some(cx.now);
         };
         for server in std::iter::once(&mut self.primary).chain(&mut self.replicas) {
@@ -230,13 +242,31 @@ impl Group {
             if server.hands_over || server.link.waits_for(&Request::HandOver) {
                 continue;
             }
-            send(&mut server.link, &self.access, &mut server.greeted, 1);
+            send(
+                &mut server.link,
+                &self.access,
+                &mut server.greeted,
+                1,
+                signer.as_ref(),
+            );
         }
         for (id, voter) in &mut self.voters {
             if let Some((peer, access)) = peers.with_access(id) {
-                send(&mut peer.link, access, &mut voter.greeted, peer.groups);
+                send(
+                    &mut peer.link,
+                    access,
+                    &mut voter.greeted,
+                    peer.groups,
+                    None,
+                );
             }
         }
+    }
+
+    /// True if an unknown Sentinel has sent a hello message in the last two periods.
+    pub(super) fn has_heard_stranger(&self, cx: &Context) -> bool {
+        let period = cx.periods.publish.saturating_mul(2);
+        self.stranger_heard.is_some_and(|at| cx.age(at) <= period)
     }
 
     /// A hello message without the first field, which depends on the connection.

@@ -52,6 +52,7 @@ mod state;
 mod summary;
 mod switch_request;
 mod tilt;
+mod trust;
 
 use data::ordered::OrderedMap;
 use data::resp::value::Value;
@@ -117,7 +118,7 @@ impl Sentinel {
             let line = "This Sentinel has no port, so others can't find it: set `port` or `sentinel announce-port`";
             cx.log(Level::Warning, line);
         }
-        self.peers.access = cx.peer_access();
+        self.peers.set_access(cx.peer_access());
         for group in self.groups.values() {
             group.emit_monitor(cx);
         }

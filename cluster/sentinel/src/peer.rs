@@ -10,6 +10,7 @@ use super::context::Context;
 use super::election::HIGHEST_EPOCH;
 use super::link::Link;
 use super::server::Down;
+use super::trust::Signer;
 
 /// Another Sentinel.
 #[derive(Debug)]
@@ -24,11 +25,19 @@ pub(super) struct Peer {
 #[derive(Debug, Default)]
 pub(super) struct Peers {
     /// Login at other Sentinels.
-    pub(super) access: Access,
+    access: Access,
+    /// The key that follows from its password; None without one.
+    pub(super) signer: Option<Signer>,
     all: OrderedMap<String, Peer>,
 }
 
 impl Peers {
+    /// Sets the login for new connections.
+    pub(super) fn set_access(&mut self, access: Access) {
+        self.signer = access.password.as_deref().map(Signer::new);
+        self.access = access;
+    }
+
     /// A Sentinel by its id.
     pub(super) fn get(&self, id: &str) -> Option<&Peer> {
         self.all.get(id)

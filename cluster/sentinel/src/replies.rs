@@ -115,7 +115,7 @@ impl Sentinel {
         if let [Value::Bulk(kind), _, Value::Bulk(text)] = &fields[..]
             && kind == b"message"
         {
-            self.take_hello(text);
+            self.take_published_hello(text);
         }
     }
 

@@ -112,7 +112,7 @@ fn set(sentinel: &mut Sentinel, pairs: &[&[u8]], client: ClientId) -> Option<Val
         .iter()
         .any(|name| name == "sentinel-user" || name == "sentinel-pass")
     {
-        sentinel.peers.access = cx.peer_access();
+        sentinel.peers.set_access(cx.peer_access());
         sentinel.peers.reconnect(cx);
     }
     None

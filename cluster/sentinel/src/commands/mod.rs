@@ -111,7 +111,7 @@ impl Sentinel {
             let line = "ERR Only HELLO messages are accepted by Sentinel instances.";
             return Value::error(line);
         }
-        self.take_hello(message);
+        self.take_direct_hello(message);
         Value::Integer(1)
     }
 

@@ -8,6 +8,7 @@ mod monitoring;
 mod names;
 mod random;
 mod saved;
+mod trust;
 mod votes;
 mod wrong_servers;
 
