@@ -81,6 +81,13 @@ impl<'a> Use<'a> {
         self.row.flags.contains(Flags::NO_AUTH)
     }
 
+    /// True for a message on the channel by which Sentinels name the primary.
+    #[inline]
+    fn is_hello(&self) -> bool {
+        matches!(self.row.channels(), Some(Channels::Published))
+            && self.args.get(1) == Some(b"__sentinel__:hello")
+    }
+
     /// The key of a command that always has just one, and a permission that is enough with any options.
     pub(super) fn only_key(&self) -> Option<(&[u8], Permission)> {
         let [spec] = self.row.keys else { return None };
@@ -130,11 +137,28 @@ pub fn may_run(
     let mut worst = Denial::Command;
     for selector in user.selectors() {
         match selector.check(&request) {
+            Ok(()) if request.is_hello() && !may_change_role(user, db) => {
+                return Err(Denial::Channel(1));
+            }
             Ok(()) => return Ok(()),
             Err(denial) => worst = worst.max(denial),
         }
     }
     Err(worst)
+}
+
+/// True if `user` may make this server a replica. Sentinels may, and their hello messages have the same power.
+#[cold]
+fn may_change_role(user: &User, db: DbIndex) -> bool {
+    let names = [&b"slaveof"[..], b"replicaof"];
+    let commands = names.map(|name| table().by_original_name(name));
+    let args = Args::new(&[], &[]);
+    // A Sentinel has neither command, and takes the messages of its peers by PUBLISH.
+    commands == [None, None]
+        || commands
+            .into_iter()
+            .flatten()
+            .any(|command| may_run(user, db, command, &args).is_ok())
 }
 
 /// As [`may_run`], but returns the error reply and the entry for ACL LOG. Also checks restrictions of scripts and of SORT.
