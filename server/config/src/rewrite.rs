@@ -139,11 +139,7 @@ pub fn save_role(settings: &Settings, source: &Source) -> Result<(), Fault> {
 
 /// New text of a `redis.conf`, in which only the lines of this parameter are changed.
 fn text_with(old: &[u8], row: &Parameter, settings: &Settings) -> Vec<u8> {
-    let mut page = Page::read(old);
-    // A line that this server does not know may be meant for the next release, so it does not become a comment.
-    for (line, original) in page.lines.iter_mut().zip(crate::redis_file::lines(old)) {
-        *line = original.to_vec();
-    }
+    let mut page = Page::read_verbatim(old);
     page.put(
         row.name,
         row.name,
@@ -174,6 +170,13 @@ pub fn sentinel_text(
     // A Sentinel saves no snapshots, so its file needs no save points. Existing ones stay.
     let rows = catalogue::rows().filter(|row| row.name != "save");
     put_parameters(&mut page, settings, &extras, rows);
+    page.put_sentinel(lines);
+    page.into_text()
+}
+
+/// As [`sentinel_text`], but all other lines stay as they are.
+pub fn with_sentinel_lines(old: &[u8], lines: &[String]) -> Vec<u8> {
+    let mut page = Page::read_verbatim(old);
     page.put_sentinel(lines);
     page.into_text()
 }
@@ -228,6 +231,15 @@ impl Page {
         let old = old.strip_suffix(b"\n").unwrap_or(old);
         if !old.is_empty() {
             crate::redis_file::lines(old).for_each(|line| page.read_line(line.trim_ascii()));
+        }
+        page
+    }
+
+    /// As [`Page::read`], but changes no line. One that this server does not know may be meant for the next release.
+    fn read_verbatim(old: &[u8]) -> Self {
+        let mut page = Page::read(old);
+        for (line, original) in page.lines.iter_mut().zip(crate::redis_file::lines(old)) {
+            *line = original.to_vec();
         }
         page
     }

@@ -6,6 +6,7 @@
 //! This crate knows no links, clients or channels: the core carries out the actions about them.
 
 mod child;
+mod edits;
 mod orphans;
 mod overlay;
 mod runner;

@@ -16,9 +16,9 @@ use data::ordered::{OrderedMap, OrderedSet};
 use data::resp::words;
 use sha2::{Digest, Sha256};
 
-type Words = Vec<Vec<u8>>;
+pub(crate) type Words = Vec<Vec<u8>>;
 /// Values by their keys. A key is an option with its group, if it has one. `monitor` has two: `monitor` and `quorum`.
-type Options = OrderedMap<Words, Words>;
+pub(crate) type Options = OrderedMap<Words, Words>;
 
 /// Lines that add to those of the operator.
 const LEARNED: [&[u8]; 6] = [
@@ -43,7 +43,7 @@ fn option(words: &[Vec<u8>]) -> Vec<u8> {
 }
 
 /// Group of a line or key; None for options of the Sentinel.
-fn group(words: &[Vec<u8>]) -> Option<&Vec<u8>> {
+pub(crate) fn group(words: &[Vec<u8>]) -> Option<&Vec<u8>> {
     let is_own = OF_SENTINEL.contains(&option(words).as_slice());
     words.get(1).filter(|_| !is_own)
 }
@@ -52,12 +52,12 @@ fn is_one_of(options: &[&[u8]], words: &[Vec<u8>]) -> bool {
     options.contains(&option(words).as_slice())
 }
 
-fn key(option: &str, group: &[u8]) -> Words {
+pub(crate) fn key(option: &str, group: &[u8]) -> Words {
     vec![option.into(), group.to_vec()]
 }
 
 /// Keys and values of a line. Learned lines have none.
-fn entries(words: &[Vec<u8>]) -> Vec<(Words, Words)> {
+pub(crate) fn entries(words: &[Vec<u8>]) -> Vec<(Words, Words)> {
     let name = option(words);
     match (name.as_slice(), words) {
         _ if is_one_of(&LEARNED, words) => Vec::new(),
@@ -74,7 +74,7 @@ fn entries(words: &[Vec<u8>]) -> Vec<(Words, Words)> {
     }
 }
 
-fn options<'w>(lines: impl IntoIterator<Item = &'w Words>) -> Options {
+pub(crate) fn options<'w>(lines: impl IntoIterator<Item = &'w Words>) -> Options {
     lines.into_iter().flat_map(|words| entries(words)).collect()
 }
 

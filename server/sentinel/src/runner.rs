@@ -32,6 +32,8 @@ pub struct Runner {
     /// Parameters as the configuration file has them.
     written: Settings,
     is_saving: bool,
+    /// True from SENTINEL FLUSHCONFIG until its save begins.
+    is_flush_requested: bool,
     next_save: Option<(SaveId, Vec<String>)>,
 }
 
@@ -47,6 +49,7 @@ impl Runner {
             file: Arc::new(prepared.file),
             written: prepared.written,
             is_saving: false,
+            is_flush_requested: false,
             next_save: None,
         }
     }
@@ -94,6 +97,10 @@ impl Runner {
         match &event {
             Event::Saved { .. } | Event::NotSaved { .. } => self.is_saving = false,
             Event::ScriptEnded { script, .. } => drop(self.scripts.remove(script)),
+            Event::Asked { words, .. } => {
+                self.is_flush_requested |=
+                    matches!(&words[..], [_, word] if word.eq_ignore_ascii_case(b"flushconfig"));
+            }
             _ => {}
         }
         let mut actions = Vec::new();
@@ -169,8 +176,12 @@ impl Runner {
         self.is_saving = true;
         let (file, settings) = (self.file.clone(), self.written.clone());
         let users = users();
+        let is_flush = std::mem::take(&mut self.is_flush_requested);
         let failed = |why| Event::NotSaved { save, why };
         self.on_worker(failed, move |report| {
+            if is_flush {
+                file.discard_edits();
+            }
             report(match file.save(&settings, users, &lines) {
                 Ok(()) => Event::Saved { save },
                 Err(error) => Event::NotSaved {

@@ -3,12 +3,13 @@
 //! Containers often mount the configuration file alone, or read-only. Then what the Sentinel has learned is saved in a
 //! separate file ([`overlay`]) in the folder `dir` ([`ClaimedFile`]).
 
+use crate::edits::{Content, with_edits};
 use crate::overlay;
 use crate::state_place::ClaimedFile;
 use config::Settings;
 use config::directive::Directive;
 use config::replace::replace;
-use config::rewrite::sentinel_text;
+use config::rewrite::{sentinel_text, with_sentinel_lines};
 use parking_lot::Mutex;
 use rustix::fs::{Access, access};
 use std::io::{self, ErrorKind};
@@ -32,6 +33,8 @@ struct Saved {
     place: Option<ClaimedFile>,
     /// True if the configuration file can't be replaced.
     is_apart: bool,
+    /// What the configuration file has, unless the operator has edited it. None if its edits don't count.
+    unedited: Option<Content>,
 }
 
 impl StateFile {
@@ -70,6 +73,7 @@ impl StateFile {
             written: written.iter().map(|line| line.words.clone()).collect(),
             place,
             is_apart,
+            unedited: std::fs::read(file).ok().map(|text| Content::read(&text)),
         });
         let file = file.to_owned();
         Ok((StateFile { file, base, saved }, lines))
@@ -86,6 +90,11 @@ impl StateFile {
         saved.place.is_some()
     }
 
+    /// Lets the next save overwrite the operator's edits of the configuration file.
+    pub(crate) fn discard_edits(&self) {
+        self.saved.lock().unedited = None;
+    }
+
     /// Replaces the saved state, and syncs it to disk. `users` are declarations without the word `user`, and `lines` those of
     /// the state without the word `sentinel`.
     ///
@@ -99,7 +108,7 @@ impl StateFile {
     ) -> io::Result<()> {
         let mut saved = self.saved.lock();
         if !saved.is_apart {
-            match self.save_in_configuration(settings, users, lines) {
+            match self.save_in_configuration(&mut saved.unedited, settings, users, lines) {
                 Ok(()) => {
                     saved.written = overlay::split(lines);
                     // An older state would be applied at the next start.
@@ -126,6 +135,7 @@ impl StateFile {
 
     fn save_in_configuration(
         &self,
+        unedited: &mut Option<Content>,
         settings: &Settings,
         users: Vec<Vec<u8>>,
         lines: &[String],
@@ -134,7 +144,24 @@ impl StateFile {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             read => read?,
         };
-        replace(&self.file, &sentinel_text(&old, settings, users, lines))
+        let found = Content::read(&old);
+        // Without a file, everything is written anew.
+        let before = unedited
+            .as_ref()
+            .filter(|_| !old.is_empty())
+            .unwrap_or(&found);
+        let merged = with_edits(lines, &before.sentinel, &found.sentinel);
+        let (text, others) = if found.others == before.others {
+            let text = sentinel_text(&old, settings, users, &merged);
+            let others = Content::read(&text).others;
+            (text, others)
+        } else {
+            (with_sentinel_lines(&old, &merged), before.others.clone())
+        };
+        replace(&self.file, &text)?;
+        let sentinel = overlay::split(lines);
+        *unedited = Some(Content { sentinel, others });
+        Ok(())
     }
 }
 
@@ -199,6 +226,31 @@ mod tests {
         let text = folder.read("s.conf").expect("it exists");
         assert!(text.starts_with("# mine\nsentinel myid b\n"), "{text}");
         assert_eq!(folder.read("data/s.conf.state"), None);
+    }
+
+    #[test]
+    fn edits_of_the_file_outlast_saves_that_nobody_asked_for() {
+        let folder = Folder::new("edited");
+        let path = folder.0.join("s.conf");
+        let first = "user gone on\nsentinel monitor g h 1 1\nsentinel auth-pass g old\n";
+        std::fs::write(&path, first).expect("the file can be written");
+        let (file, _) = open(&path, &folder.0.join("data"), 1).expect("all is writable");
+        let edited = "requirepass new\nsentinel monitor g h 1 2\nsentinel auth-pass g new\nsentinel monitor added h 9 1\n";
+        std::fs::write(&path, edited).expect("the file can be written");
+        let saved = |port: u16| {
+            let lines = [&format!("monitor g h {port} 1"), "auth-pass g old"];
+            save(&file, 1, &lines).expect("the file can be replaced");
+            folder.read("s.conf").expect("it exists")
+        };
+        for port in [2, 3] {
+            assert_eq!(saved(port), edited.replace("h 1 2", &format!("h {port} 2")));
+        }
+        file.discard_edits();
+        let text = saved(3);
+        assert!(
+            text.starts_with("\nsentinel monitor g h 3 1\nsentinel auth-pass g old\n\n"),
+            "{text}"
+        );
     }
 
     #[test]
