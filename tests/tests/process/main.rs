@@ -13,6 +13,7 @@ mod cluster_node;
 mod cluster_peers;
 mod command_table;
 mod compression;
+mod configuration;
 mod cores;
 mod crash;
 mod defrag;
