@@ -119,10 +119,11 @@ fn a_full_tier_keeps_protected_keys() {
 #[test]
 #[ignore = "starts the server"]
 fn a_node_of_a_cluster_keeps_protected_keys() {
+    // The empty flag clears the list, whose database 1 a cluster lacks.
     let (_server, mut client) = start(
         4,
         &format!(
-            "--maxmemory-protect prefix:job: --cluster-enabled yes --cluster-port {}",
+            "--maxmemory-protect= --maxmemory-protect prefix:job: --cluster-enabled yes --cluster-port {}",
             free_address().port()
         ),
     );
