@@ -17,11 +17,11 @@ use engine::session::hello::is_plain;
 const UNCHANGED: &str =
     "WARNING: ACL errors detected, no change to the previously active ACL rules was performed";
 
-/// Loads users from a file.
+/// Loads users from a file. If it does not declare `default`, that user has `password`. Redis would let everyone in then.
 ///
 /// # Errors
 /// All errors of the file in one message, in Redis's words.
-pub fn load(path: &Path, channels: NewChannels) -> Result<Users, String> {
+pub fn load(path: &Path, password: Option<&[u8]>, channels: NewChannels) -> Result<Users, String> {
     let text = std::fs::read(path).map_err(|error| {
         let path = path.display();
         format!(
@@ -29,7 +29,7 @@ pub fn load(path: &Path, channels: NewChannels) -> Result<Users, String> {
             os_text(&error)
         )
     })?;
-    parse(&text, &path.display().to_string(), channels)
+    parse(&text, &path.display().to_string(), password, channels)
 }
 
 /// Replaces the file of users atomically.
@@ -45,8 +45,13 @@ pub fn save(path: &Path, users: &Users) -> std::io::Result<()> {
     replace(path, &text)
 }
 
-fn parse(text: &[u8], name: &str, channels: NewChannels) -> Result<Users, String> {
-    let mut users = Users::new(None);
+fn parse(
+    text: &[u8],
+    name: &str,
+    password: Option<&[u8]>,
+    channels: NewChannels,
+) -> Result<Users, String> {
+    let mut users = Users::new(password);
     let mut seen = HashSet::new();
     let mut errors = String::new();
     for (number, line) in (1..).zip(config::redis_file::lines(text)) {
@@ -159,7 +164,7 @@ mod tests {
 
     fn read(text: &str) -> Result<Vec<String>, String> {
         crate::testing::register();
-        let users = parse(text.as_bytes(), "users.acl", NewChannels::None)?;
+        let users = parse(text.as_bytes(), "users.acl", None, NewChannels::None)?;
         let lines = users.iter().map(|user| user.line());
         Ok(lines
             .map(|line| String::from_utf8(line).expect("UTF-8"))

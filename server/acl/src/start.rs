@@ -73,7 +73,7 @@ pub fn users(settings: &Settings, lines: &[Directive]) -> Result<Users, String> 
                     .into(),
             );
         }
-        return file::load(aclfile, channels)
+        return file::load(aclfile, password(settings), channels)
             .map_err(|why| format!("Aborting Darter startup because of ACL errors: {why}"));
     }
     let mut users = Users::new(password(settings));

@@ -131,3 +131,19 @@ fn sentinels_with_a_password_find_each_other() {
         }
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn an_acl_file_without_the_default_user_keeps_the_password() {
+    let scene = Scene::new("acl-file-password");
+    let users = scene.path("users.acl");
+    fs::write(&users, "user app on >other +@all\n").expect("the file can be written");
+    let text = format!("requirepass secret\naclfile {users}\n");
+    let server = start_with_file(&scene.path("server.conf"), &text);
+    for _ in 0..2 {
+        let client = &mut connect(server.address());
+        assert!(say(client, "DBSIZE").starts_with("-NOAUTH"));
+        assert!(ask(client, "AUTH secret").is_ok());
+        assert!(ask(client, "ACL LOAD").is_ok());
+    }
+}

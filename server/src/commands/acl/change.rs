@@ -8,7 +8,7 @@ use acl::commands::ADMIN;
 use acl::commands::save::path_of;
 use acl::file;
 use acl::published::Version;
-use acl::start::new_channels;
+use acl::start::{new_channels, password};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
@@ -109,7 +109,7 @@ pub(super) const LOAD: Command = row(
 pub(super) fn load(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let settings = &call.core.context.settings;
     let path = path_of(settings)?.as_path();
-    let users = file::load(path, new_channels(settings))
+    let users = file::load(path, password(settings), new_channels(settings))
         .map_err(|why| CommandError::with(format!("ERR {why}")))?;
     let version = published_users(&call.core.context)
         .change(|old| old.replace(&users, config::identity::reports_redis_8()));
