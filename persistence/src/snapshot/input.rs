@@ -10,13 +10,16 @@ use super::LoadFault;
 use flate2::read::MultiGzDecoder;
 use lz4_flex::frame::FrameDecoder;
 use std::io::{self, BufRead, BufReader, Chain, Cursor, ErrorKind, Read, Take};
-use zstd_safe::{DCtx, InBuffer, OutBuffer};
+use zstd_safe::{DCtx, DParameter, InBuffer, OutBuffer};
 
 const VALKEY: &[u8] = b"VCS";
 const VALKEY_LZ4: &[u8] = b"VCS\x01\x01\x00\x01";
 const VALKEY_ZSTD: &[u8] = b"VCS\x01\x02\x00\x01";
 const GZIP: &[u8] = b"\x1f\x8b";
 const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
+/// The largest window of zstd, as a power of two: that of `--long=31`. The decoder touches only as much of its window as it has
+/// unpacked, so a small file takes little memory whatever its header asks for.
+const MAX_ZSTD_WINDOW_LOG: u32 = 31;
 
 /// True for the start of zstd. Parallel compressors begin with a frame that decoders skip.
 fn is_zstd(start: &[u8]) -> bool {
@@ -159,10 +162,14 @@ struct ZstdDecoder<R> {
 
 impl<R: Read> ZstdDecoder<R> {
     fn new(source: R, frames: Frames) -> Self {
+        let mut context = DCtx::create();
+        context
+            .set_parameter(DParameter::WindowLogMax(MAX_ZSTD_WINDOW_LOG))
+            .expect("zstd has this window on 64-bit machines");
         ZstdDecoder {
             frames,
             source: BufReader::with_capacity(DCtx::in_size(), source),
-            context: DCtx::create(),
+            context,
             is_complete: false,
         }
     }
@@ -234,6 +241,15 @@ mod tests {
         let mut input = Input::open(file, &mut bytes).ok()?;
         input.read_to_end(&mut bytes).ok()?;
         input.finish(&[]).ok().map(|()| bytes)
+    }
+
+    #[test]
+    fn each_window_of_zstd_is_accepted() {
+        for window_log in 27..=31 {
+            // A header without the content's size, and a last block of four bytes that are not compressed.
+            let file = [ZSTD, &[0, (window_log - 10) << 3], b"\x21\0\0data"].concat();
+            assert_eq!(content(&file), Some(b"data".to_vec()), "{window_log}");
+        }
     }
 
     proptest! {
