@@ -101,6 +101,16 @@ pub fn run(program: &OsStr, arguments: &[OsString], register: fn()) -> Option<Ex
     })
 }
 
+/// The text that must replace a tool's command line in the list of processes, which all users of the machine can read. None if the
+/// arguments select no tool, or have no password.
+pub fn title_without_passwords(program: &OsStr, arguments: &[OsString]) -> Option<String> {
+    select(program, arguments)?;
+    reach::secrets::remember(arguments);
+    let words = std::iter::once(program).chain(arguments.iter().map(OsString::as_os_str));
+    let line = Vec::from_iter(words.map(OsStr::to_string_lossy)).join(" ");
+    Some(hide(line.clone())).filter(|title| *title != line)
+}
+
 /// Name of the selected tool, and its own arguments.
 fn select<'a>(program: &OsStr, arguments: &'a [OsString]) -> Option<(&'a str, &'a [OsString])> {
     let program = Path::new(program);
