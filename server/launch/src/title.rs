@@ -52,7 +52,7 @@ fn find(program: &str, is_sentinel: bool) -> Option<TitleArea> {
         return None;
     };
     let is_usual =
-        start > 0 && start < arguments_end && arguments_end == variables && variables < end;
+        start > 0 && start < arguments_end && arguments_end == variables && variables <= end;
     is_usual.then(|| TitleArea {
         whole: start..end,
         mark: arguments_end - 1,
@@ -71,13 +71,25 @@ pub fn show(settings: &Settings, file: &str) {
         (false, true) => "[cluster]",
         (false, false) => "",
     };
-    let title = expand(settings, &place.program, mode, file);
+    write(place, &expand(settings, &place.program, mode, file));
+}
+
+/// Shows this text as the title. Does nothing without [`prepare`].
+pub fn show_text(title: &str) {
+    if let Some(Some(place)) = PLACE.get() {
+        write(place, title);
+    }
+}
+
+fn write(place: &TitleArea, title: &str) {
     let room = place.whole.len() - 1;
     let title = &title.as_bytes()[..title.len().min(room)];
     let mut bytes = vec![0; place.whole.len()];
     bytes[..title.len()].copy_from_slice(title);
-    let mark = &mut bytes[place.mark - place.whole.start];
-    *mark = (*mark).max(1);
+    // Without variables, the last byte of the arguments is the last byte of all.
+    if let Some(mark) = bytes[..room].get_mut(place.mark - place.whole.start) {
+        *mark = (*mark).max(1);
+    }
     // SAFETY: this memory belongs to the process for its whole life, is writable and has this length. No Rust or C code refers
     // to it any more, see `prepare`. The last byte stays zero.
     unsafe {
