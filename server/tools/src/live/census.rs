@@ -10,8 +10,8 @@ use cluster::slots::{Slot, SlotSet};
 use data::ordered::OrderedMap;
 use data::resp::value::Value;
 
-/// Number of databases that are tried if INFO does not list them.
-const TRIED_DATABASES: u32 = 256;
+/// The highest database that is tried if INFO does not list them.
+const LAST_TRIED_DATABASE: u32 = 1 << 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Count {
@@ -64,10 +64,20 @@ fn own_databases(side: &mut Side, node: usize, info: Option<&str>) -> Result<Vec
                 .filter(|db: &u32| *db != 0),
         ),
         None => {
-            while (found.len() as u32) < TRIED_DATABASES
-                && side.has_own_db(node, found.len() as u32)?
-            {
-                found.push(found.len() as u32);
+            for own in 1..=LAST_TRIED_DATABASE {
+                if side.selected_db(own).is_none() {
+                    continue;
+                }
+                if !side.has_own_db(node, own)? {
+                    break;
+                }
+                found.push(own);
+            }
+            if found.last() == Some(&LAST_TRIED_DATABASE) {
+                return Err(Trouble::Final(format!(
+                    "{} has too many databases to try them all: allow this user INFO",
+                    side.address(node)
+                )));
             }
         }
     }
