@@ -10,6 +10,7 @@ pub mod cores;
 pub mod driver;
 mod forwarding;
 pub mod http;
+mod import;
 pub mod info;
 pub mod listeners;
 pub mod log;

@@ -78,6 +78,7 @@ pub struct ServerCore {
     pub(crate) tracking: CoreTracking,
     pub(crate) monitoring: CoreMonitoring,
     pub(crate) migration: CoreMigration,
+    pub(crate) import: crate::import::CoreImport,
     /// Pauses of queries, and the ends of search indexes.
     pub(crate) search: crate::search::CoreSearch,
     pub(crate) peers: Links,
@@ -119,6 +120,7 @@ impl ServerCore {
             monitoring: CoreMonitoring::default(),
             search: Default::default(),
             migration: CoreMigration::default(),
+            import: Default::default(),
             peers: Links::default(),
             delayed_flush: None,
             sentinel: None,

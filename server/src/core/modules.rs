@@ -36,6 +36,7 @@ fn each_module(mut visit: impl FnMut(&Module)) {
     visit(&crate::http::MODULE);
     visit(&crate::memcached::MODULE);
     visit(&crate::migration::MODULE);
+    visit(&crate::import::MODULE);
     visit(&crate::search::MODULE);
     visit(&crate::forwarding::MODULE);
     visit(&crate::compression::MODULE);

@@ -1,9 +1,12 @@
 //! The right to overwrite a target. An import deletes all keys that its source lacks, so it takes only an empty target, or one
 //! that it has marked with `import-from` before: with the selected keys, the source's address, a checksum of its run IDs, the time,
 //! and a checksum of each run ID.
+//!
+//! If the tool ends before the switch, the target leaves import mode by itself, and adds its count of changes to the mark.
 
 use super::SAME_SERVER;
 use super::comparison::only_on_target;
+use super::heartbeat::Heartbeat;
 use crate::complain;
 use crate::live::census::{count_selected, databases};
 use crate::live::definitions::{Definitions, Detail};
@@ -13,7 +16,7 @@ use crate::live::{Result, Trouble};
 use crate::reach::client::{Client, Credentials, text_of};
 use crate::reach::identity::Identity;
 use crate::reach::location::Address;
-use crate::reach::reply::{field, printable, strings};
+use crate::reach::reply::{field, figure, printable, strings};
 use crate::upload::check_database;
 use persistence::rdb::crc64::crc64;
 use runtime::clock::{Instant, unix_now};
@@ -22,10 +25,17 @@ use std::time::Duration;
 /// Least time between two reads of the target's `import-from`.
 const CHECKS: Duration = Duration::from_millis(100);
 
+/// Precedes the `rdb_changes_since_start` that a target adds to the mark.
+const STOPPED_AT: &str = " stopped-at=";
+
 pub(super) struct Claim {
     source: String,
     /// True until the user's `--replace` is used up.
     replaces: bool,
+    /// True if the user has given `--replace`.
+    pub(super) may_replace_definitions: bool,
+    /// One for each primary of the target.
+    heartbeats: Vec<Heartbeat>,
     /// The value of `import-from`, while the target belongs to this tool.
     mark: Option<String>,
     checked: Instant,
@@ -63,14 +73,36 @@ fn parameter(side: &mut Side, node: usize, name: &str) -> Result<String> {
         .unwrap_or_default())
 }
 
-/// The mark of an unfinished import on any primary.
-fn stored_mark(target: &mut Side) -> Result<Option<String>> {
-    for node in target.nodes() {
-        if parameter(target, node, "import-mode")? == "yes" {
-            return parameter(target, node, "import-from").map(Some);
+/// An import that has not reached its switch, as the target's primaries describe it.
+#[derive(Default)]
+struct Unfinished {
+    /// None if there is no such import.
+    mark: Option<String>,
+    /// True if a primary has left import mode, as it has lost the tool.
+    has_stopped: bool,
+    /// True if such a primary has got writes since.
+    has_later_writes: bool,
+}
+
+impl Unfinished {
+    fn read(target: &mut Side) -> Result<Unfinished> {
+        let mut found = Unfinished::default();
+        for node in target.nodes() {
+            // The mode comes first: if the server ends it between the two questions, the mark shows that.
+            let is_on = parameter(target, node, "import-mode")? == "yes";
+            let stored = parameter(target, node, "import-from")?;
+            if let Some((mark, changes)) = stored.rsplit_once(STOPPED_AT) {
+                let info = target.info(node, "persistence")?.unwrap_or_default();
+                found.has_stopped = true;
+                found.has_later_writes |=
+                    figure(&info, "rdb_changes_since_start") != changes.parse().ok();
+                found.mark.get_or_insert_with(|| mark.to_owned());
+            } else if is_on {
+                found.mark.get_or_insert(stored);
+            }
         }
+        Ok(found)
     }
-    Ok(None)
 }
 
 /// True if the import would overwrite or delete something.
@@ -134,6 +166,8 @@ impl Claim {
         Claim {
             source,
             replaces,
+            may_replace_definitions: replaces,
+            heartbeats: Vec::new(),
             mark: None,
             checked: Instant::now(),
             marked: Vec::new(),
@@ -182,12 +216,15 @@ impl Claim {
             }
             return Err(Trouble::Final(SAME_SERVER.to_owned()));
         }
-        // The target then keeps expired keys until the source removes them, so that both count the same ones.
-        target.prefer(&["CLIENT", "IMPORT-SOURCE", "ON"])?;
         self.replaces = false;
         self.mark = Some(mark);
         self.primary = target.identity(0).cloned();
-        Ok(())
+        let heartbeats = target
+            .nodes()
+            .map(|node| Heartbeat::begin(target.open(node)?));
+        self.heartbeats = heartbeats.collect::<Result<_>>()?;
+        // The target then keeps expired keys until the source removes them, so that both count the same ones.
+        target.prefer(&["CLIENT", "IMPORT-SOURCE", "ON"])
     }
 
     /// The reason why the import must not begin or go on. `origin` is the start of the mark of these very source processes.
@@ -200,7 +237,11 @@ impl Claim {
         if self.replaces {
             return Ok(None);
         }
-        let stored = match stored_mark(target)? {
+        let unfinished = Unfinished::read(target)?;
+        // Clients may have moved in. Those of a target that gets only some keys have been writing all along.
+        let is_given_up = unfinished.has_later_writes && target.selection.is_whole();
+        let stored = match unfinished.mark {
+            Some(_) if is_given_up => None,
             None if self.has_successor(target)? => self.mark.clone(),
             stored => stored.filter(|mark| !mark.is_empty()),
         };
@@ -210,7 +251,7 @@ impl Claim {
             Some(mark) if mark.starts_with(&self.source) => has_lost_keys(source, target, &mark)?.then_some(
                 "the source has lost most keys of a server, perhaps in a restart. The target keeps them, unless you add --replace",
             ),
-            Some(_) if !target.selection.is_whole() => Some("another import into the target is unfinished. Wait for its end, or add --replace to take over"),
+            Some(_) if !target.selection.is_whole() && !unfinished.has_stopped => Some("another import into the target is unfinished. Wait for its end, or add --replace to take over"),
             // After a cut the address may lead to another server, or clients may have moved in.
             _ => has_data(source, target)?.then_some(
                 "the target has data, and no unfinished import from this source. --replace overwrites it, and deletes all that the source lacks",
@@ -240,7 +281,13 @@ impl Claim {
             return Ok(());
         }
         self.checked = Instant::now();
-        if stored_mark(target)? == self.mark {
+        let unfinished = Unfinished::read(target)?;
+        if unfinished.mark == self.mark {
+            if unfinished.has_stopped {
+                return Err(Trouble::Cut(
+                    "the target has left import mode, as it did not hear from this tool".to_owned(),
+                ));
+            }
             return Ok(());
         }
         // A failover turns the mode off, too.
@@ -259,6 +306,7 @@ impl Claim {
             self.marked
                 .retain(|address| address != target.address(node));
         }
+        self.heartbeats.clear();
         for address in self.marked.drain(..) {
             if let Err(why) = Client::connect(&address, credentials)
                 .and_then(|mut client| text_of(client.ask(&setting(b"no", b""))?))

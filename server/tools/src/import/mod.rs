@@ -20,6 +20,7 @@ mod events;
 mod feed;
 mod files;
 mod fingerprints;
+mod heartbeat;
 mod proof;
 mod resting;
 mod session;
@@ -190,7 +191,10 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         if !import.claim.is_held() {
             return why;
         }
-        format!("{}. The same command continues the import. To give it up, set import-mode to no on the target", why.trim_end_matches('.'))
+        format!(
+            "{}. The same command continues the import",
+            why.trim_end_matches('.')
+        )
     })
 }
 
@@ -267,7 +271,7 @@ impl Import<'_> {
         self.claim.take(&mut source, &mut target)?;
         if is_first {
             say(
-                "The target is in import mode until the switch, also if this tool is stopped. Writes of its other clients are undone",
+                "The target is in import mode until the switch, or until this tool is stopped. Writes of its other clients are undone",
             );
         }
         let counters = Counters::default().read_again(&mut source)?;
