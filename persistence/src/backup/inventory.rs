@@ -6,6 +6,10 @@
 //!   appendonly = false                     true if the server keeps an append-only file
 //!   timestamps = true                      only for a copy of that file: the server's aof-timestamp-enabled
 //!   source = "127.0.0.1:6379"
+//!   source-name = "db:6379"                the same in all backups of one source
+//!   source-place = "127.0.0.1:6379 on a"   the server as the user named it, with the machine for a local address
+//!   source-ids = ["77c1..", "8a4f.."]      the IDs of its process, of its replication streams, and of its cluster's nodes
+//!   keys = 1000
 //!   version = "7.2.4"
 //!   shards = 2
 //!   replication-id = "8a4f.."              position of the data in a replication stream, if known
@@ -15,6 +19,7 @@
 //!   missing-slots = "5461-16383"           only for a node of a cluster
 //!   unowned-slots = "0-9"                  only for a cluster in which slots have no owner; `left-out` says it, too
 //!   left-out = ["Bloom filters: 2 keys"]   only if a conversion has lost data
+//!   accepted-gaps = ["perhaps keys .."]    as `left-out`, but the user has accepted it
 //!   settings = ["dbfilename a.rdb"]        the parameters that a restore needs, unless they have their defaults
 //!
 //!   [[file]]
@@ -64,6 +69,15 @@ pub struct Origin {
     pub timestamps: Option<bool>,
     /// Address of the server.
     pub source: String,
+    /// Name that all backups of one server, group or cluster have. Earlier releases recorded none, nor the next three fields.
+    pub source_name: Option<String>,
+    /// The server as the user named it, with the tool's machine if the address is local.
+    pub source_place: Option<String>,
+    /// The IDs by which a later backup recognizes the server or its successor.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub source_ids: Vec<String>,
+    /// Number of keys.
+    pub keys: Option<u64>,
     /// Version that the server reports.
     pub version: String,
     /// Number of shards, if the server reports it.
@@ -84,6 +98,9 @@ pub struct Origin {
     /// Descriptions of the server's data that the backup does not have.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
+    /// The same for gaps that the user has accepted. The backup counts as complete in spite of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted_gaps: Vec<String>,
     /// Parameters of the server, each as its name, a blank and its value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<String>,
@@ -113,6 +130,11 @@ impl Origin {
         self.unowned_slots = Some(slots);
     }
 
+    /// True if the backup has no gap but those that the user has accepted.
+    pub fn is_complete(&self) -> bool {
+        self.missing_slots.is_none() && self.left_out.is_empty()
+    }
+
     /// Describes each part of the data set that the backup lacks, in a printable line.
     pub fn gaps(&self) -> Vec<String> {
         let slots = self
@@ -120,7 +142,7 @@ impl Origin {
             .iter()
             .map(|slots| format!("the slots {slots}, as it is from one node of a cluster"));
         slots
-            .chain(self.left_out.iter().cloned())
+            .chain(self.left_out.iter().chain(&self.accepted_gaps).cloned())
             .map(|line| line.replace(char::is_control, "?"))
             .collect()
     }
@@ -286,6 +308,11 @@ mod tests {
             made: Moment(1_795_295_203),
             origin: Origin {
                 source: "a \"quoted\" place".to_owned(),
+                source_name: Some("orders".to_owned()),
+                source_place: Some("127.0.0.1:6379 on a".to_owned()),
+                source_ids: vec!["77c1".to_owned()],
+                keys: Some(3),
+                accepted_gaps: vec!["perhaps a key".to_owned()],
                 version: "7.2.4".to_owned(),
                 shards: Some(2),
                 appendonly: true,

@@ -1,6 +1,7 @@
 //! `darter backup`: a dated, verified copy of a running server's data.
 
 use super::for_version::{TargetArguments, convert};
+use super::lineage::Lineage;
 use super::place::{Place, UploadArguments};
 use super::progress::ProgressLine;
 use super::pruning::remove_older;
@@ -15,7 +16,7 @@ use super::source::{BackupOptions, Brought, Failure, Method, check_room, source}
 use super::{complain, look_at, now, say, settings};
 use persistence::backup::INVENTORY;
 use persistence::backup::draft::Draft;
-use persistence::backup::inventory::Inventory;
+use persistence::backup::inventory::{Inventory, Origin};
 use std::io::{self, ErrorKind};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -29,8 +30,10 @@ Everything is synced and verified value by value before the folder gets its fina
 Without --files, the data is received as by a replica, from any host. A server that does not support replication is
 copied by its files if its process is seen to use them. Else, or if it can't save or is too full for a snapshot, it is read key by key.
 
-Exit status: 0 the backup is complete, 1 it failed, 3 it lacks what is listed: the slots of a cluster's other nodes without --cluster, or data
-that --for-version leaves out. Only a complete backup lets --keep delete others.";
+A directory belongs to the server, group or cluster whose backups it has. The tool recognizes that source by its address or its IDs.
+
+Exit status: 0 the backup is complete, 1 it failed, 3 it lacks what is listed: the slots of a cluster's other nodes without --cluster, data
+that --for-version leaves out, or items that moved while it was read key by key. Only a complete backup lets --keep delete others.";
 
 /// Longest wait for a second whose name no other backup has.
 const MAX_NAME_WAIT_SECONDS: u32 = 30;
@@ -49,7 +52,16 @@ pub(super) struct Arguments {
     /// Copies the whole cluster of that server into one snapshot, also while slots move
     #[arg(long, conflicts_with_all = ["files", "seconds"])]
     cluster: bool,
-    /// Then deletes all but this number of the newest complete and intact backups in DIR
+    /// Names the source, which is otherwise recognized by its address or its IDs. Backups with the same name replace each other
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    source_name: Option<String>,
+    /// Counts a backup as complete that was read key by key beside writers, although it may lack items that were renamed or moved
+    #[arg(long)]
+    accept_scan: bool,
+    /// Reads a large value key by key although its elements can't be measured, and one of them may make the server evict keys
+    #[arg(long)]
+    risk_evictions: bool,
+    /// Then deletes all but this number of the source's newest complete and intact backups in DIR. It spares one that has much more data
     #[arg(long, value_name = "COUNT")]
     keep: Option<NonZeroUsize>,
     /// Also records writes for this time, for restore --to. Ctrl-C ends it early
@@ -78,6 +90,9 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         whole_cluster: arguments.cluster,
         target: arguments.target.target(),
         follow: Duration::from_secs(arguments.seconds),
+        accepts_scan: arguments.accept_scan,
+        risks_evictions: arguments.risk_evictions,
+        source_name: arguments.source_name.clone(),
     };
     let folder = &arguments.dir;
     let place = Place::of(folder, &arguments.uploads)?;
@@ -85,22 +100,26 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         complain(format_args!("can't delete unfinished backups: {error}"));
     }
     let mut progress = ProgressLine::new();
-    let (path, losses) = write_in_any_way(&place, folder, &wanted, &mut progress)?;
+    let (path, origin) = write_in_any_way(&place, folder, &wanted, &mut progress)?;
     progress.clear();
-    if !losses.is_empty() {
+    let gaps = origin.gaps();
+    if gaps.is_empty() {
+        say(format_args!(
+            "{}: the backup is whole and verified",
+            path.display()
+        ));
+    } else {
         say(format_args!(
             "{}: the backup is verified, but lacks\n  {}",
             path.display(),
-            losses.join("\n  ")
+            gaps.join("\n  ")
         ));
+    }
+    if !origin.is_complete() {
         return Ok(ExitCode::from(3));
     }
-    say(format_args!(
-        "{}: the backup is whole and verified",
-        path.display()
-    ));
     if let Some(count) = arguments.keep {
-        remove_older(&place, folder, &path, count.get() - 1)
+        remove_older(&place, folder, &path, &origin, count.get() - 1)
             .map_err(|error| format!("can't delete older backups: {error}"))?;
     }
     Ok(ExitCode::SUCCESS)
@@ -112,7 +131,7 @@ fn write_in_any_way(
     folder: &Path,
     wanted: &BackupOptions,
     progress: &mut ProgressLine,
-) -> Result<(PathBuf, Vec<String>), String> {
+) -> Result<(PathBuf, Origin), String> {
     let with = |method| BackupOptions {
         method,
         avoids_backlog: false,
@@ -208,13 +227,13 @@ fn check_server(client: &mut Client, wanted: &BackupOptions) -> Result<(), Failu
     Ok(())
 }
 
-/// Writes a backup into `folder`. Returns its path, and what it lacks.
+/// Writes a backup into `folder`. Returns its path, and its description.
 fn write(
     place: &Place,
     folder: &Path,
     wanted: &BackupOptions,
     progress: &mut ProgressLine,
-) -> Result<(PathBuf, Vec<String>), Failure> {
+) -> Result<(PathBuf, Origin), Failure> {
     let Reached {
         mut client, mode, ..
     } = wanted.endpoint.connect()?;
@@ -238,6 +257,11 @@ fn write(
         Coverage::Slots(_) => Some(own_id(&mut client)?),
         Coverage::Standalone | Coverage::Hidden => None,
     };
+    let mut lineage = Lineage::of(&mut client, mode, &wanted.endpoint)?;
+    match &wanted.source_name {
+        Some(name) => lineage.name.clone_from(name),
+        None => lineage.inherit_name(place.disk(), folder, address)?,
+    }
     let cannot = |error| format!("can't write to {}: {error}", folder.display());
     let mut draft = begin_draft(place, folder).map_err(cannot)?;
     let mut brought = pour(client, wanted, &mut draft, progress)?;
@@ -269,13 +293,15 @@ fn write(
         .map_err(|fault| format!("can't convert the snapshot: {fault}"))?
         .unwrap_or_default();
     brought.origin.left_out.extend(left_out);
-    let inventory = inventory(brought, address, &draft);
-    verify(&inventory, &draft, progress)?;
+    lineage.record_in(&mut brought.origin);
+    let mut inventory = inventory(brought, address, &draft);
+    let keys = verify(&inventory, &draft, progress)?;
+    inventory.origin.keys.get_or_insert(keys);
     let text = inventory.text().map_err(cannot)?;
     draft.write(INVENTORY, text.as_bytes()).map_err(cannot)?;
     let path = place.finish(draft).map_err(cannot)?;
     match fault {
-        None => Ok((path, inventory.origin.gaps())),
+        None => Ok((path, inventory.origin)),
         Some(fault) => Err(Failure::Other(format!(
             "{} has only the writes before a command that no Darter could restore: {fault}",
             path.display()
@@ -301,12 +327,12 @@ fn pour(
     Ok(brought)
 }
 
-/// Reads all files of a draft back.
+/// Reads all files of a draft back. Returns the number of keys in its snapshots.
 fn verify(
     inventory: &Inventory,
     draft: &Draft<'_>,
     progress: &mut ProgressLine,
-) -> Result<(), String> {
+) -> Result<u64, String> {
     let all = inventory.bytes();
     let verified = inventory.verify(draft.disk(), draft.folder(), &mut |name, done| {
         progress.show(format_args!("verifying {name}"), done, all);

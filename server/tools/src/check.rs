@@ -8,7 +8,8 @@ use super::{complain, say};
 use engine::command::args::Args;
 use persistence::aof::folder::Folder;
 use persistence::aof::journal::needed_repair;
-use persistence::backup::inventory::BackupFault;
+use persistence::backup::INVENTORY;
+use persistence::backup::inventory::{BackupFault, Kept};
 use persistence::backup::listing::{Backup, backups};
 use persistence::check::{
     Checked, Contents, Found, Inspector, LogFacts, Progress, SnapshotFacts, Verdict,
@@ -175,20 +176,28 @@ fn check_files(disk: &dyn Disk, path: &Path, fixes: bool) -> Option<Outcome> {
             }
             (outcome, _) => outcome,
         };
-        worst = worst.max(Some(outcome));
-        tell_journal(&checked.path);
+        worst = worst.max(Some(outcome)).max(tell_journal(&checked.path));
     });
     worst
 }
 
-/// First error of the data in a folder and in these further files, as one line.
-pub(super) fn first_fault(
+/// Checks the data in a folder that has these files. Returns the number of keys in its snapshots.
+///
+/// # Errors
+/// The first fault, as one line.
+pub(super) fn count_keys(
     disk: &dyn Disk,
     folder: &Path,
-    files: &[PathBuf],
+    files: &[Kept],
     line: &mut ProgressLine,
-) -> Option<String> {
+) -> Result<u64, String> {
+    // The check of a folder knows a snapshot by its extension, and `dbfilename` may have any.
+    let names = files.iter().map(|file| &file.name);
+    let unusual =
+        names.filter(|name| !name.contains('/') && !name.ends_with(".rdb") && *name != INVENTORY);
+    let files = Vec::from_iter(unusual.map(|name| folder.join(name)));
     let (mut first, mut is_empty) = (None, true);
+    let mut keys = 0;
     let name = |path: &Path| {
         path.strip_prefix(folder)
             .unwrap_or(path)
@@ -200,7 +209,15 @@ pub(super) fn first_fault(
     let mut found = |Checked { path, verdict }| {
         is_empty = false;
         let fault = match verdict {
-            Verdict::Whole { .. } => return,
+            Verdict::Whole { contents, .. } => {
+                keys = keys.max(match contents {
+                    Contents::Snapshot(facts) | Contents::Log(Some(facts), _) => facts.keys,
+                    // Only a server can tell what its commands leave. They may have created a key.
+                    Contents::Log(None, facts) => facts.commands.min(1),
+                    Contents::Backup(_) | Contents::Manifest(..) => 0,
+                });
+                return;
+            }
             Verdict::Broken(finding) => format!("at byte {}: {finding}", finding.offset),
             Verdict::Unreadable(error) => error.to_string(),
         };
@@ -209,10 +226,10 @@ pub(super) fn first_fault(
     for path in files.iter().map(PathBuf::as_path).chain([folder]) {
         inspect(disk, path, &mut progress, &mut found);
     }
-    match is_empty {
-        true => Some("there is no data".to_owned()),
-        false => first,
+    if is_empty {
+        return Err("there is no data".to_owned());
     }
+    first.map_or(Ok(keys), Err)
 }
 
 fn inspect<'i>(
@@ -259,7 +276,7 @@ fn tell(Checked { path, verdict }: &Checked) -> Outcome {
 }
 
 /// If `path` is a manifest, reports the writes that a killed server has left in the journal beside it.
-fn tell_journal(path: &Path) -> Option<()> {
+fn tell_journal(path: &Path) -> Option<Outcome> {
     let name = path.file_name()?.to_str()?.strip_suffix(".manifest")?;
     let folder = Folder::new(folder_of(path), name);
     // The journal of a running server changes while it is read.
@@ -272,9 +289,12 @@ fn tell_journal(path: &Path) -> Option<()> {
         Ok(Some(bytes)) => say(format_args!(
             "{path}: has the last {bytes} bytes of commands of a killed server. Darter appends them at its next start; Redis does not"
         )),
-        Err(fault) => say(format_args!("{path}: can't be applied: {fault}")),
+        Err(fault) => {
+            say(format_args!("{path}: can't be applied: {fault}"));
+            return Some(Outcome::Broken);
+        }
     }
-    Some(())
+    Some(Outcome::Whole)
 }
 
 /// Length of the intact part of a damaged append-only file.

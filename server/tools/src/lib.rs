@@ -13,7 +13,9 @@ mod import;
 mod index_info;
 mod key_list;
 mod leftovers;
+mod lineage;
 mod live;
+mod ownership;
 mod place;
 mod progress;
 mod pruning;
@@ -27,7 +29,6 @@ mod upload;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
-use persistence::backup::INVENTORY;
 use persistence::backup::draft::Draft;
 use persistence::moment::Moment;
 use progress::ProgressLine;
@@ -69,6 +70,7 @@ pub fn run(program: &OsStr, arguments: &[OsString], register: fn()) -> Option<Ex
     let (name, arguments) = select(program, arguments)?;
     register();
     reach::secrets::remember(arguments);
+    ownership::make_new_files_private();
     Some(match parse(name, arguments) {
         Ok(Tool::Backup(arguments)) => {
             backup::run(&arguments).unwrap_or_else(|why| ended(Err(why)))
@@ -78,7 +80,9 @@ pub fn run(program: &OsStr, arguments: &[OsString], register: fn()) -> Option<Ex
         }
         Ok(Tool::Check(arguments)) => check::run(&arguments),
         Ok(Tool::Cluster(arguments)) => ended(cluster::run(&arguments)),
-        Ok(Tool::Restore(arguments)) => ended(restore::run(&arguments)),
+        Ok(Tool::Restore(arguments)) => {
+            restore::run(&arguments).unwrap_or_else(|why| ended(Err(why)))
+        }
         Ok(Tool::Completions { shell }) => {
             let written = io::stdout().write_all(&completions(shell));
             ended(written.map_err(|error| format!("can't write the completions: {error}")))
@@ -155,17 +159,12 @@ fn ended(result: Result<(), String>) -> ExitCode {
     }
 }
 
-/// Checks the data in a folder.
+/// Checks the data in a folder. Returns the number of keys in its snapshots.
 ///
 /// # Errors
 /// The first error found.
-fn look_at(draft: &Draft<'_>, progress: &mut ProgressLine) -> Result<(), String> {
-    // The check of a folder knows a snapshot by its extension, and `dbfilename` may have any.
-    let names = draft.files().iter().map(|file| &file.name);
-    let unusual =
-        names.filter(|name| !name.contains('/') && !name.ends_with(".rdb") && *name != INVENTORY);
-    let paths = Vec::from_iter(unusual.map(|name| draft.folder().join(name)));
-    check::first_fault(draft.disk(), draft.folder(), &paths, progress).map_or(Ok(()), Err)
+fn look_at(draft: &Draft<'_>, progress: &mut ProgressLine) -> Result<u64, String> {
+    check::count_keys(draft.disk(), draft.folder(), draft.files(), progress)
 }
 
 fn now() -> Moment {

@@ -1,16 +1,20 @@
 //! `darter restore`: creates a data directory from a backup, or writes its keys to a server.
 
 use super::leftovers::{remove_leftovers, scratch};
+use super::lineage::source_name;
 use super::live::selection::Selection;
+use super::ownership::hand_over;
 use super::place::Place;
 use super::progress::ProgressLine;
 use super::reach::endpoint::LoginArguments;
 use super::reach::location::Location;
+use super::reach::reply::printable;
 use super::replay::add_snapshot;
 use super::settings::{replay_options, snapshot_name};
-use super::upload::Upload;
+use super::upload::{Upload, Uploaded};
 use super::{look_at, say};
 use cluster::slots::SlotSet;
+use data::ordered::OrderedMap;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::{Inventory, Origin};
 use persistence::backup::listing::{Backup, backups};
@@ -21,15 +25,17 @@ use persistence::snapshot::LoadFault;
 use persistence::snapshot::reader::SnapshotReader;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 
 const DETAILS: &str = "\
 Checksums are verified first. Nothing is overwritten without --replace.
+In a folder with backups of several servers, or whose latest backup is incomplete, name the one that you want.
 
 --to needs a backup whose log has timestamps: backup --for, or backup --files of a server with aof-timestamp-enabled yes.
 It fails for a time that no backup covers, and names the newest earlier one.
 To make the snapshot from a log, the data is loaded into memory; --appendonly yes avoids that.
 
-Exit status: 0 the data was restored, 1 it was not.";
+Exit status: 0 the data was restored, 1 it was not, 3 --server has restored all but what is listed.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
@@ -48,7 +54,7 @@ pub(super) struct Arguments {
     /// Writes the keys to this running server instead, or to its whole cluster, which may have any size: an address or a URL
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["into", "appendonly"])]
     server: Option<Location>,
-    /// Accepts a server that has keys, and overwrites those that are in the backup
+    /// Accepts a server that has data, and overwrites the keys, indexes, aliases and libraries that are in the backup
     #[arg(long, requires = "server")]
     replace: bool,
     /// Restores only the keys of these slots, such as 0-5460,9000, and neither functions nor indexes. Other slots may have keys
@@ -85,7 +91,54 @@ fn lacking_slots(origin: &Origin) -> SlotSet {
     sets.fold(SlotSet::default(), |all, slots| all.union(&slots))
 }
 
-pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
+/// Those of the slots in `--slots` of which a backup may lack keys. None if there are none.
+fn lacking_wanted_slots(origin: &Origin, arguments: &Arguments) -> Option<SlotSet> {
+    let lacking = arguments
+        .slots
+        .as_ref()?
+        .intersection(&lacking_slots(origin));
+    (!lacking.is_empty()).then_some(lacking)
+}
+
+/// True if a backup has all that the user wants. With `--slots` it may lack the other slots.
+fn is_complete_for(origin: &Origin, arguments: &Arguments) -> bool {
+    if arguments.slots.is_none() {
+        return origin.is_complete();
+    }
+    // Slots without an owner have a line among what is left out.
+    let lines_about_slots = usize::from(origin.unowned_slots.is_some());
+    origin.left_out.len() <= lines_about_slots && lacking_wanted_slots(origin, arguments).is_none()
+}
+
+/// False for a mere snapshot from after the wanted time.
+fn may_cover(inventory: &Inventory, until: Option<Moment>) -> bool {
+    inventory.files.len() > 1 || until.is_none_or(|until| until >= inventory.made)
+}
+
+/// Fails if backups of several sources could serve, as the latest may then have another server's data.
+fn check_single_source(all: &[Backup], arguments: &Arguments) -> Result<(), String> {
+    let mut latest = OrderedMap::new();
+    for Backup { path, inventory } in all {
+        if let Ok(Inventory { origin, .. }) = inventory
+            && lacking_wanted_slots(origin, arguments).is_none()
+        {
+            latest.entry(source_name(origin, all)).or_insert(path);
+        }
+    }
+    if latest.len() < 2 {
+        return Ok(());
+    }
+    let mut text = format!(
+        "{} has backups of several servers. Name the directory of the one that you want. The latest are:",
+        arguments.backup.display()
+    );
+    for (name, path) in latest.iter() {
+        text += &format!("\n  {} of {}", path.display(), printable(name.as_bytes()));
+    }
+    Err(text)
+}
+
+pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     let folder = &arguments.backup;
     let place = Place::for_reading(folder)?;
     let disk = place.disk();
@@ -95,12 +148,17 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
             .is_err_and(|error| error.kind() == ErrorKind::NotADirectory)
     {
         let upload = begin_upload(server, arguments)?;
-        let keys = upload.run(disk, folder, &mut ProgressLine::new())?;
-        tell_upload(folder, keys, server);
-        return Ok(());
+        let uploaded = upload.run(disk, folder, &mut ProgressLine::new())?;
+        return Ok(tell_upload(folder, &uploaded, server));
     }
     let found = backups(disk, folder);
     let found = found.map_err(|error| format!("can't read {}: {error}", folder.display()))?;
+    check_single_source(&found, arguments)?;
+    let is_complete = |backup: &Backup| {
+        let inventory = backup.inventory.as_ref();
+        inventory.is_ok_and(|inventory| is_complete_for(&inventory.origin, arguments))
+    };
+    let has_complete_backup = found.iter().any(is_complete);
     remove_leftovers(&std::env::temp_dir());
     let mut reasons = Vec::new();
     let mut newest_earlier = None;
@@ -113,17 +171,22 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
         let inventory = inventory.map_err(|fault| {
             format!("{place}: {fault}. It may be the backup that you want. To restore another one, name its directory")
         })?;
-        let lacking = arguments
-            .slots
-            .as_ref()
-            .map(|slots| slots.intersection(&lacking_slots(&inventory.origin)));
-        if let Some(lacking) = lacking.filter(|slots| !slots.is_empty()) {
+        if let Some(lacking) = lacking_wanted_slots(&inventory.origin, arguments) {
             reasons.push(format!("{place}: it lacks the slots {}", lacking.text(",")));
         } else if arguments.to.is_some_and(|time| time > inventory.made) {
             newest_earlier = newest_earlier.max(Some(inventory.made));
+        } else if has_complete_backup
+            && backup != *folder
+            && !is_complete_for(&inventory.origin, arguments)
+            && may_cover(&inventory, arguments.to)
+        {
+            return Err(format!(
+                "{place} has only a part of the data, as it lacks {}. Name its directory, or that of a complete backup",
+                inventory.origin.gaps().join(", and ")
+            ));
         } else {
             match restore(disk, &backup, &inventory, arguments) {
-                Ok(()) => return Ok(()),
+                Ok(status) => return Ok(status),
                 Err(Failed::Without(why)) => reasons.push(why),
                 Err(Failed::For(why)) => return Err(why),
             }
@@ -146,7 +209,7 @@ fn restore(
     backup: &Path,
     inventory: &Inventory,
     arguments: &Arguments,
-) -> Result<(), Failed> {
+) -> Result<ExitCode, Failed> {
     if let Some(server) = &arguments.server {
         return upload(disk, backup, inventory, server, arguments);
     }
@@ -159,7 +222,7 @@ fn restore(
     let restored = rebuild(disk, backup, inventory, &target, arguments.to, appendonly)?;
     tell_content(inventory, arguments.to);
     tell(&target, &restored);
-    Ok(())
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Prints the time of the restored data, and what it lacks.
@@ -240,7 +303,7 @@ fn upload(
     inventory: &Inventory,
     server: &Location,
     arguments: &Arguments,
-) -> Result<(), Failed> {
+) -> Result<ExitCode, Failed> {
     let place = backup.display();
     let slots = arguments.slots.as_deref();
     let upload = begin_upload(server, arguments).map_err(Failed::For)?;
@@ -250,7 +313,7 @@ fn upload(
         )));
     }
     let mut progress = ProgressLine::new();
-    let keys = match (&inventory.files[..], arguments.to) {
+    let uploaded = match (&inventory.files[..], arguments.to) {
         ([_], Some(time)) if time < inventory.made => {
             return Err(Failed::Without(format!(
                 "{place}: it is from {}",
@@ -274,19 +337,24 @@ fn upload(
             )
         }
     };
-    let keys = keys.map_err(Failed::For)?;
+    let uploaded = uploaded.map_err(Failed::For)?;
     progress.clear();
     tell_content(inventory, arguments.to);
-    tell_upload(backup, keys, server);
-    Ok(())
+    Ok(tell_upload(backup, &uploaded, server))
 }
 
-fn tell_upload(backup: &Path, keys: u64, server: &Location) {
-    let noun = if keys == 1 { "key is" } else { "keys are" };
+/// Returns the exit status.
+fn tell_upload(backup: &Path, uploaded: &Uploaded, server: &Location) -> ExitCode {
+    let Uploaded { keys, left_out } = uploaded;
+    let noun = if *keys == 1 { "key is" } else { "keys are" };
     say(format_args!(
         "{}: {keys} {noun} restored to {server}",
         backup.display()
     ));
+    for what in left_out {
+        say(format_args!("Not restored: {what}"));
+    }
+    ExitCode::from(if left_out.is_empty() { 0 } else { 3 })
 }
 
 /// Creates the data folder.
@@ -339,7 +407,12 @@ fn rebuild(
     }
     let version = snapshot_version(&draft)
         .map_err(|fault| Failed::For(format!("can't read {}: {fault}", target.display())))?;
-    let finished = draft.finish();
+    // A directory that exists already has been prepared for the server's user.
+    let handed_over = match target.metadata() {
+        Ok(prepared) => hand_over(draft.folder(), &prepared),
+        Err(_) => Ok(()),
+    };
+    let finished = handed_over.and_then(|()| draft.finish());
     finished.map_err(|error| Failed::For(format!("can't write {}: {error}", target.display())))?;
     Ok(Restored { options, version })
 }

@@ -1,12 +1,15 @@
 //! `darter check --truncate-to-timestamp`: removes the writes after a point in time from an AOF.
 
 use super::check::Outcome;
+use super::ownership::hand_over;
 use super::{complain, say};
 use persistence::aof::folder::{Folder, FolderFault};
 use persistence::aof::truncation::{Truncation, TruncationFault, truncate_file, truncate_folder};
 use persistence::backup::INVENTORY;
 use persistence::disk::{Disk, RealDisk, folder_of};
 use persistence::moment::Moment;
+use std::fs::{self, Metadata};
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// Reason why nothing was cut, and the exit status for it.
@@ -93,13 +96,30 @@ fn truncate(path: &Path, until: Moment) -> Result<Truncation, Failure> {
         return Err(Failure::refusal("a server uses it"));
     }
     match folder.read_manifest(&RealDisk) {
-        Ok(Some(manifest)) => Ok(truncate_folder(&RealDisk, &folder, manifest, until)?),
-        Ok(None) => Err(TruncationFault::Disk(std::io::ErrorKind::NotFound.into()).into()),
+        Ok(Some(manifest)) => {
+            // The tool replaces the manifest with a private file, which the server must still be able to read.
+            let manifest_path = folder.manifest_path();
+            let former = manifest_path.metadata().map_err(TruncationFault::Disk)?;
+            let truncation = truncate_folder(&RealDisk, &folder, manifest, until);
+            hand_over(&manifest_path, &former)
+                .and_then(|()| keep_permissions(&manifest_path, &former))
+                .map_err(TruncationFault::Disk)?;
+            Ok(truncation?)
+        }
+        Ok(None) => Err(TruncationFault::Disk(io::ErrorKind::NotFound.into()).into()),
         Err(FolderFault::Disk(_, error)) => Err(TruncationFault::Disk(error).into()),
         Err(FolderFault::Manifest(_)) => {
             Err(TruncationFault::Damaged(folder.manifest_path()).into())
         }
     }
+}
+
+/// Changes nothing if the file has the `former` permissions, as only its owner may set them.
+fn keep_permissions(path: &Path, former: &Metadata) -> io::Result<()> {
+    if path.metadata()?.permissions() == former.permissions() {
+        return Ok(());
+    }
+    fs::set_permissions(path, former.permissions())
 }
 
 /// The AOFs that `path` stands for: as their manifest, as a file that it lists, or as a directory around it. A listed file must

@@ -4,7 +4,7 @@
 use super::key_list::KeyList;
 use super::live::definitions::{Definitions, Detail, INDEXES_LEFT_BEHIND};
 use super::live::selection::Selection;
-use super::live::side::{End, Side};
+use super::live::side::{End, Existing, Side};
 use super::live::{Key, census};
 use super::progress::ProgressLine;
 use super::reach::client::{Credentials, text_of};
@@ -17,7 +17,7 @@ use super::reach::{Result, Trouble};
 use data::ordered::{OrderedMap, OrderedSet};
 use data::resp::value::Value;
 use engine::command::args::OwnedArgs;
-use engine::search::schema::Definition;
+use engine::search::schema::{Definition, WordLists};
 use engine::time::UnixMillis;
 use persistence::disk::Disk;
 use persistence::rdb::FaultKind;
@@ -51,16 +51,25 @@ pub(super) struct Upload {
     owners: OrderedSet<String>,
     batch: Vec<Entry>,
     batch_bytes: usize,
-    /// The libraries so far. The files of a cluster's nodes all have the same.
+    /// The libraries that the target has. The files of a cluster's nodes all have the same.
     libraries: Vec<Vec<u8>>,
     /// The names of the indexes so far.
     indexes: OrderedSet<Vec<u8>>,
-    /// The names of those that the target has already, with the same definition, and perhaps with other keys.
+    /// True if a key is in several files, so that the later one has to replace it.
+    has_duplicates: bool,
+    /// The names of the indexes that the target has already, with the same definition, and perhaps with other keys.
     kept_indexes: OrderedSet<Vec<u8>>,
     /// Hashes of the keys that were examined. None unless there are several files.
     examined: Option<HashSet<u64>>,
     /// True if a file has an empty collection. Servers skip these when they load it, but RESTORE refuses them.
     has_empty_values: bool,
+}
+
+/// The result of [`Upload::run`].
+pub(super) struct Uploaded {
+    pub(super) keys: u64,
+    /// A line for each kind of data that the snapshot has, and the server did not get.
+    pub(super) left_out: Vec<String>,
 }
 
 struct Receiver {
@@ -167,6 +176,7 @@ impl Upload {
             batch_bytes: 0,
             libraries: Vec::new(),
             indexes: OrderedSet::new(),
+            has_duplicates: false,
             kept_indexes: OrderedSet::new(),
             examined: None,
             has_empty_values: false,
@@ -231,22 +241,21 @@ impl Upload {
         result
     }
 
-    /// Sends the snapshot of a backup. Returns the number of its keys.
+    /// Sends the snapshot of a backup.
     pub(super) fn run(
         mut self,
         disk: &dyn Disk,
         path: &Path,
         progress: &mut ProgressLine,
-    ) -> Result<u64, String> {
+    ) -> Result<Uploaded, String> {
         let snapshot = Snapshot {
             disk,
             path,
             drops_missing_types: false,
         };
-        for what in self.examine(snapshot, progress)? {
-            progress.say(format_args!("Not restored: {what}"));
-        }
-        Ok(self.send(&[snapshot], progress)?.iter().sum())
+        let left_out = self.examine(snapshot, progress)?;
+        let keys = self.send(&[snapshot], progress)?.iter().sum();
+        Ok(Uploaded { keys, left_out })
     }
 
     /// Checks each value of a snapshot, and that the server has its databases. Returns a line for each kind of data that is left out.
@@ -259,6 +268,8 @@ impl Upload {
         let selection = &self.target.selection;
         let mut databases = OrderedSet::new();
         let mut indexes = Vec::new();
+        let mut libraries = Vec::new();
+        let mut dictionaries = WordLists::default();
         let mut left_out = OrderedMap::<String, KeyList>::new();
         loop {
             match reader.next_record().map_err(unreadable)? {
@@ -268,6 +279,7 @@ impl Upload {
                         if let Some(examined) = &mut self.examined
                             && !examined.insert(examined.hasher().hash_one((raw.db, &raw.key)))
                         {
+                            self.has_duplicates = true;
                             left_out
                                 .entry(
                                     "the values that earlier files have for the same keys"
@@ -294,12 +306,12 @@ impl Upload {
                 Record::Indexes(all) if selection.leaves_indexes_behind() && !all.is_empty() => {
                     left_out.entry(INDEXES_LEFT_BEHIND.to_owned()).or_default();
                 }
-                Record::Indexes(all) => indexes.extend(all),
+                Record::Indexes(all) if selection.has_indexes() => indexes.extend(all),
+                Record::Dictionaries(all) if selection.has_indexes() => dictionaries = all,
+                Record::Function(source) => libraries.push(source),
                 Record::End => break,
-                Record::Key(_)
-                | Record::Aux(..)
-                | Record::Function(_)
-                | Record::Dictionaries(_) => {}
+                Record::Key(_) | Record::Aux(..) | Record::Indexes(_) | Record::Dictionaries(_) => {
+                }
             }
             progress.show("reading", reader.offset(), size);
         }
@@ -311,7 +323,7 @@ impl Upload {
                 .entry("the bytes after the snapshot, such as the commands of an AOF".to_owned())
                 .or_default();
         }
-        self.protect_indexes(&indexes)?;
+        self.protect_definitions(&Definitions::of_snapshot(libraries, indexes, dictionaries))?;
         for db in databases {
             self.persist(|target| check_database(target, db))?;
         }
@@ -321,25 +333,34 @@ impl Upload {
             .collect())
     }
 
-    /// Fails if one of a snapshot's indexes would replace another that may serve keys outside of the selection.
-    fn protect_indexes(&mut self, indexes: &[Definition]) -> Result<(), String> {
-        let selection = &self.target.selection;
-        if indexes.is_empty() || !selection.filters_names() || selection.slots().is_some() {
+    /// Fails if a snapshot's definitions would change some of the server's, unless the upload replaces them. Notes those that the
+    /// server has already.
+    fn protect_definitions(&mut self, wanted: &Definitions) -> Result<(), String> {
+        if wanted.is_empty() || self.target.selection.slots().is_some() {
             return Ok(());
         }
-        let detail = Detail::common_to(&[&self.target]);
+        let detail = if self.persist(Side::shows_catalog)? {
+            Detail::Catalog
+        } else {
+            Detail::Info
+        };
         let present = self.persist(|target| Definitions::read(target, detail))?;
-        for index in indexes {
+        let conflicts = self.persist(|target| {
+            wanted.conflicts(&present, &Definitions::default(), target, detail)
+        })?;
+        if !self.replaces && !conflicts.is_empty() {
+            return Err(format!(
+                "{} has another version of {}, and nothing is overwritten without --replace",
+                self.locator.endpoint,
+                Vec::from_iter(conflicts).join(", ")
+            ));
+        }
+        for index in &wanted.indexes {
             if present.has_index_like(index, detail) {
                 self.kept_indexes.insert(index.name.to_vec());
-            } else if !self.replaces && present.indexes.iter().any(|own| own.name == index.name) {
-                return Err(format!(
-                    "{} has another index {}, and nothing is overwritten without --replace",
-                    self.locator.endpoint,
-                    printable(&index.name)
-                ));
             }
         }
+        self.libraries.extend(present.libraries.values().cloned());
         Ok(())
     }
 
@@ -451,14 +472,19 @@ impl Upload {
         if self.kept_indexes.contains(&index.name) {
             return Ok(());
         }
-        // Programs create their indexes when they start, so one without keys is no data to protect. Its absence is no error.
-        let dropped =
-            self.persist(|target| target.ask_indexes(0, &[b"FT.DROPINDEX", &index.name]))?;
-        if self.indexes.insert(index.name.to_vec()) && !matches!(dropped, Value::Error(_)) {
-            progress.say(format_args!(
-                "The server's index {} gets the definition in the snapshot",
-                printable(&index.name)
-            ));
+        let is_new = self.indexes.insert(index.name.to_vec());
+        // Otherwise FT.CREATE fails for an index that the server has hidden, or that a program has created meanwhile.
+        if self.replaces || !is_new {
+            // If the name is an alias, FT.DROPINDEX would drop an index that the snapshot does not have.
+            self.persist(|target| target.ask_indexes(0, &[b"FT.ALIASDEL", &index.name]))?;
+            let dropped =
+                self.persist(|target| target.ask_indexes(0, &[b"FT.DROPINDEX", &index.name]))?;
+            if is_new && !matches!(dropped, Value::Error(_)) {
+                progress.say(format_args!(
+                    "The server's index {} gets the definition in the snapshot",
+                    printable(&index.name)
+                ));
+            }
         }
         self.run_on_any(&index.commands())
     }
@@ -505,10 +531,18 @@ impl Upload {
     fn flush(&mut self) -> Result<(), String> {
         let batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
+        // A client may have written a key since the server was found empty.
+        let mut next_attempt = if self.replaces || self.has_duplicates {
+            Existing::Replace
+        } else {
+            Existing::Refuse
+        };
         let sent = self.persist(|target| {
-            let queued = batch
-                .iter()
-                .try_for_each(|entry| target.restore(&entry.key, &entry.payload, entry.expiry));
+            // A second attempt meets the keys of the first.
+            let existing = std::mem::replace(&mut next_attempt, Existing::Replace);
+            let queued = batch.iter().try_for_each(|entry| {
+                target.restore(&entry.key, &entry.payload, entry.expiry, existing)
+            });
             queued
                 .and_then(|()| target.settle())
                 .inspect_err(|_| target.discard_replies())

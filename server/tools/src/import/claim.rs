@@ -117,7 +117,8 @@ fn has_data(source: &mut Side, target: &mut Side) -> Result<bool> {
     let detail = Detail::common_to(&[source, target]);
     let of_source = Definitions::read(source, detail)?;
     let of_target = Definitions::read_target(target, detail, &[&of_source])?;
-    Ok(of_source.would_replace(&of_target, detail))
+    let conflicts = of_source.conflicts(&of_target, &Definitions::default(), target, detail)?;
+    Ok(!conflicts.is_empty())
 }
 
 /// The word in the mark that names the process of one server. None if the server hides its run ID.

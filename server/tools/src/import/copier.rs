@@ -8,7 +8,7 @@ use crate::live::dump::{self, Batch, Dump, Life, Weighed};
 use crate::live::losses::Losses;
 use crate::live::pieces::{Kind, Pieces};
 use crate::live::scan::Scanner;
-use crate::live::side::Side;
+use crate::live::side::{Existing, Side};
 use crate::live::types::row_named;
 use crate::live::{Key, Result, Trouble, census};
 use crate::progress::ProgressLine;
@@ -233,7 +233,7 @@ impl Copier {
         expiry: Option<UnixMillis>,
     ) -> Result<()> {
         self.remember(key);
-        self.target.restore(key, payload, expiry)
+        self.target.restore(key, payload, expiry, Existing::Replace)
     }
 
     fn copy_large(&mut self, large: Weighed) -> Result<()> {

@@ -5,8 +5,8 @@
 //! server may announce a change only at the end of the turn in which it answers.
 
 use super::changes::{ANY_DB, Changes};
-use super::counters::{changes_any_key, has_no_event};
 use super::events;
+use crate::live::counters::{changes_any_key, has_no_event};
 use crate::live::side::Side;
 use crate::live::{Result, Trouble};
 use crate::reach::client::{Client, lost};

@@ -15,7 +15,6 @@ mod changes;
 mod claim;
 mod comparison;
 mod copier;
-mod counters;
 mod events;
 mod feed;
 mod files;
@@ -30,6 +29,7 @@ mod switch;
 mod verdict;
 mod verify;
 
+use crate::live::counters::Counters;
 use crate::live::losses::Losses;
 use crate::live::selection::{Mapping, Selection};
 use crate::live::side::{End, Side};
@@ -41,7 +41,6 @@ use crate::reach::locator::Locator;
 use crate::reach::tls::TlsArguments;
 use crate::{complain, say};
 use claim::Claim;
-use counters::Counters;
 use data::ordered::OrderedSet;
 use runtime::clock::Instant;
 use session::Session;
@@ -101,6 +100,9 @@ pub(super) struct Arguments {
     /// Reads at most this many keys a second. Each KiB of a value counts as one, each time it is read
     #[arg(long, value_name = "KEYS")]
     rate: Option<NonZeroU32>,
+    /// Reads a large value although its elements can't be measured, and one of them may make the source evict keys
+    #[arg(long)]
+    risk_evictions: bool,
     /// Time for which writes to the source are reported after the switch [default: 60, with --once 0]
     #[arg(long, value_name = "SECONDS")]
     watch: Option<u64>,
@@ -129,6 +131,7 @@ struct Route {
     target: Locator,
     selection: Selection,
     rate: Option<NonZeroU32>,
+    risks_evictions: bool,
 }
 
 /// The state that outlasts a cut.
@@ -173,6 +176,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         target: Locator::new(target),
         selection,
         rate: arguments.rate,
+        risks_evictions: arguments.risk_evictions,
     };
     if arguments.verify {
         let [source, target] = route.connect()?;
@@ -230,7 +234,9 @@ impl Route {
                 "two of the sources are the same server".to_owned(),
             ));
         }
-        Ok([source.for_reading(self.rate)?, target.for_reading(None)?])
+        let mut source = source.for_reading(self.rate)?;
+        source.throttle.risks_evictions = self.risks_evictions;
+        Ok([source, target.for_reading(None)?])
     }
 }
 

@@ -2,11 +2,11 @@
 
 use super::changes::ANY_DB;
 use super::copier::Copier;
-use super::counters::{Counters, changes_definitions};
 use super::feed::{Feed, Way};
 use super::fingerprints::{Fingerprints, Written};
 use super::streams::Scope;
 use crate::key_list::KeyList;
+use crate::live::counters::{Counters, changes_definitions};
 use crate::live::{Key, Result};
 use crate::{complain, say};
 use data::ordered::OrderedSet;

@@ -2,9 +2,9 @@
 
 use super::DIFFERENT;
 use super::comparison::{Comparison, Notes, missing, only_on_target};
-use super::counters::Counters;
 use super::proof::{Census, Depth};
 use super::verdict::Verdict;
+use crate::live::counters::Counters;
 use crate::live::definitions::{Definitions, Detail};
 use crate::live::scan::Scanner;
 use crate::live::side::Side;

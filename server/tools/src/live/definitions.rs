@@ -341,12 +341,52 @@ impl Definitions {
             .collect()
     }
 
-    /// True if a source with these definitions would change one that the `target` has.
-    pub(crate) fn would_replace(&self, target: &Definitions, detail: Detail) -> bool {
-        let present = target.differences(&Definitions::default(), detail);
-        self.differences(target, detail)
-            .iter()
-            .any(|name| present.contains(name))
+    /// The names of what the target has, and would lose or see changed if it got these definitions. It has those that are `present`.
+    /// Those that the tool has `copied` there itself need no protection.
+    pub(crate) fn conflicts(
+        &self,
+        present: &Definitions,
+        copied: &Definitions,
+        target: &mut Side,
+        detail: Detail,
+    ) -> Result<OrderedSet<String>> {
+        let names = |all: &Definitions| all.differences(&Definitions::default(), detail);
+        let (wanted_names, present_names, copied_names) =
+            (names(self), names(present), names(copied));
+        let mut conflicts = self.differences(present, detail);
+        conflicts.retain(|name| {
+            wanted_names.contains(name)
+                && present_names.contains(name)
+                && !copied_names.contains(name)
+        });
+        // Only Darter lists its aliases, but each server resolves one.
+        for index in &self.indexes {
+            for name in index.aliases.iter().chain([&index.name]) {
+                let info = elements(target.ask_indexes(0, &[b"FT.INFO", name])?);
+                if let Some(holder) = word(&info.unwrap_or_default(), "index_name")
+                    && holder != index.name
+                    && copied.indexes.iter().all(|other| other.name != holder)
+                {
+                    conflicts.insert(format!("the index or alias {}", printable(name)));
+                }
+            }
+        }
+        Ok(conflicts)
+    }
+
+    /// The definitions of a snapshot. A library has its name in its first line.
+    pub(crate) fn of_snapshot(
+        libraries: Vec<Vec<u8>>,
+        indexes: Vec<Definition>,
+        dictionaries: WordLists,
+    ) -> Definitions {
+        let with_name = |code: Vec<u8>| (library_name(&code).unwrap_or_default().to_vec(), code);
+        Definitions {
+            libraries: libraries.into_iter().map(with_name).collect(),
+            indexes,
+            dictionaries,
+            ..Definitions::default()
+        }
     }
 
     /// Changes a target that has the definitions `old` to these. Returns a line for each refusal.
@@ -406,6 +446,13 @@ impl Definitions {
         }
         Ok(refusals)
     }
+}
+
+/// The name in a first line such as `#!lua name=shop`.
+fn library_name(code: &[u8]) -> Option<&[u8]> {
+    let head = code.split(|byte| *byte == b'\n').next()?;
+    let mut words = head.split(u8::is_ascii_whitespace);
+    words.find_map(|word| word.strip_prefix(b"name="))
 }
 
 /// The words that create an index. FT.INFO shows the value of EF_RUNTIME only on some servers, so it does not count there.

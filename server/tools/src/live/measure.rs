@@ -2,7 +2,7 @@
 
 use super::side::Side;
 use super::{Key, Result};
-use crate::reach::reply::fixed;
+use crate::reach::reply::{fixed, integer};
 use data::resp::value::Value;
 use std::time::Duration;
 
@@ -52,6 +52,17 @@ pub(super) fn measure(side: &mut Side, key: &Key, request: &[&[u8]]) -> Result<O
     }))
 }
 
+/// True if a value could not be measured as the servers run no scripts, and one of its elements may exceed their room.
+pub(super) fn is_too_risky(side: &mut Side, key: &Key, estimated_bytes: u64) -> Result<bool> {
+    if !matches!(side.features.scripts, Scripts::Refused) || side.throttle.risks_evictions {
+        return Ok(false);
+    }
+    // No element is larger than its whole value, but the estimate may come from a sample that has missed it.
+    let weight = side.ask(key, &[b"MEMORY", b"USAGE", &key.name, b"SAMPLES", b"0"])?;
+    let bytes = integer(weight).map_or(estimated_bytes, i64::unsigned_abs);
+    Ok(bytes > side.max_reply_bytes(key))
+}
+
 /// Counts the `bytes` that a measurement has left in Lua on the key's server, and frees all of them in short steps once they matter.
 fn collect_garbage(side: &mut Side, key: &Key, bytes: u64) -> Result<()> {
     let limit = side.throttle.large_bytes() / 4;
@@ -84,15 +95,17 @@ fn run(side: &mut Side, key: &Key, script: &[u8], arguments: &[&[u8]]) -> Result
     }
 }
 
-/// The way to run scripts that is tried after the current one was refused. Warns if there is none.
+/// The way to run scripts that is tried after the current one was refused. Says if there is none.
 fn next_choice(side: &Side, key: &Key) -> Scripts {
     if matches!(side.features.scripts, Scripts::EvalRo) && answers_eval(side, key) {
         return Scripts::Eval;
     }
-    crate::complain(
-        "the source runs no scripts for this tool, so large values are read without being measured. An element that exceeds \
-         its room will make it evict keys. To prevent that, allow +eval_ro, or on Redis 6 +eval",
-    );
+    if !side.throttle.risks_evictions {
+        crate::complain(
+            "the source runs no scripts for this tool, so a value that exceeds its room is left out: one large element could make it \
+             evict keys. Allow +eval_ro, or on Redis 6 +eval, or add --risk-evictions",
+        );
+    }
     Scripts::Refused
 }
 

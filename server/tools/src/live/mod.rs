@@ -1,6 +1,7 @@
 //! Reads and writes a running server or cluster with the commands that managed services allow. `import`, `backup` and `restore` share this.
 
 pub(crate) mod census;
+pub(crate) mod counters;
 pub(crate) mod definitions;
 pub(crate) mod dump;
 pub(crate) mod losses;

@@ -2,7 +2,7 @@
 //! learns of the change, and reads it again.
 
 use super::dump::Weighed;
-use super::measure::measure;
+use super::measure::{is_too_risky, measure};
 use super::seen::Seen;
 use super::side::Side;
 use super::stream_head::{StreamHead, id_text, parse_id};
@@ -257,12 +257,14 @@ impl<'k> Pieces<'k> {
             _ => MAX_ELEMENT_BYTES.min(*bytes),
         };
         // XINFO STREAM sends the first and the last entry.
-        if kind == Kind::Stream
-            && max_bytes < measures_below
-            && let Some(size) = measure(side, key, &[b"XINFO", b"STREAM", &key.name])?
-            && size.total > max_bytes
-        {
-            return Ok(None);
+        if kind == Kind::Stream && max_bytes < measures_below {
+            let exceeds_room = match measure(side, key, &[b"XINFO", b"STREAM", &key.name])? {
+                Some(size) => size.total > max_bytes,
+                None => is_too_risky(side, key, *bytes)?,
+            };
+            if exceeds_room {
+                return Ok(None);
+            }
         }
         let stream = match kind {
             // Only its DUMP has the exact expiries of members and fields.
@@ -368,6 +370,9 @@ impl<'k> Pieces<'k> {
             return Ok(false);
         }
         let Some(size) = measure(source, self.key, &command(&[], request))? else {
+            if is_too_risky(source, self.key, self.unread_bytes)? {
+                return Err(Trouble::NoRoom);
+            }
             self.measures_below = 0;
             return Ok(false);
         };

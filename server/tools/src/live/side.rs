@@ -44,6 +44,13 @@ pub(crate) enum End {
     Target,
 }
 
+/// What a write does if its key exists.
+#[derive(Clone, Copy)]
+pub(crate) enum Existing {
+    Replace,
+    Refuse,
+}
+
 pub(crate) struct Side {
     locators: Vec<Locator>,
     end: End,
@@ -232,13 +239,16 @@ impl Side {
             scripts: Scripts::default(),
             has_memory_usage: self.offers(&[b"MEMORY", b"USAGE", b"darter"])?,
             has_samples: self.offers(&[b"MEMORY", b"USAGE", b"darter", b"SAMPLES", b"1"])?,
-            shows_catalog: matches!(
-                self.ask_node(0, &[b"_FT.DEFINITIONS", b"DUMP"])?,
-                Value::Array(_)
-            ),
+            shows_catalog: self.shows_catalog()?,
         };
         self.look_at_memory()?;
         Ok(self)
+    }
+
+    /// Asks for [`Features::shows_catalog`].
+    pub(crate) fn shows_catalog(&mut self) -> Result<bool> {
+        let reply = self.ask_node(0, &[b"_FT.DEFINITIONS", b"DUMP"])?;
+        Ok(matches!(reply, Value::Array(_)))
     }
 
     /// True if all servers have this command for the key `darter`.
@@ -579,25 +589,27 @@ impl Side {
         Ok(())
     }
 
-    /// Queues a write that gives a key this value, whether it exists or not.
+    /// Queues a write that gives a key this value.
     pub(crate) fn restore(
         &mut self,
         key: &Key,
         payload: &[u8],
         expiry: Option<UnixMillis>,
+        existing: Existing,
     ) -> Result<()> {
         let at = expiry.map_or(0, |UnixMillis(at)| at.max(1)).to_string();
-        self.write(
-            key,
-            &[
-                b"RESTORE",
-                &key.name,
-                at.as_bytes(),
-                payload,
-                b"REPLACE",
-                b"ABSTTL",
-            ],
-        )
+        let words: [&[u8]; 6] = [
+            b"RESTORE",
+            &key.name,
+            at.as_bytes(),
+            payload,
+            b"ABSTTL",
+            b"REPLACE",
+        ];
+        match existing {
+            Existing::Replace => self.write(key, &words),
+            Existing::Refuse => self.write(key, &words[..5]),
+        }
     }
 
     fn queue(&mut self, node: usize, own_db: u32, words: &[&[u8]], purpose: Purpose) {

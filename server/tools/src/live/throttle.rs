@@ -5,7 +5,7 @@
 //! corrected by what the last replies have really weighed.
 
 use super::{Result, Trouble};
-use crate::reach::reply::{counts, field, figure};
+use crate::reach::reply::{field, figure, total_keys};
 use runtime::clock::Instant;
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -69,10 +69,7 @@ impl Memory {
             }) && field(info, "role") != Some("slave")
                 && field(info, "darter_version").is_none(),
             evicted_keys: figure(info, "evicted_keys").unwrap_or(0),
-            // Redis 8 also has lines such as `db0_distrib_strings_sizes`.
-            keys: counts(info, "db")
-                .filter(|(db, _)| db.parse::<u32>().is_ok())
-                .fold(0, |sum, (_, keys)| keys.saturating_add(sum)),
+            keys: total_keys(info),
             changes: figure(info, "rdb_changes_since_last_save"),
             new_backlog: figure(info, "repl_backlog_size")
                 .filter(|_| lacks_backlog)
@@ -111,6 +108,8 @@ pub(crate) struct Throttle {
     /// Number of values whose real weight is known. A batch is no longer than that, so the first ones can't be far too heavy.
     weighed_keys: usize,
     mean_name_bytes: u64,
+    /// True if the user accepts that an element whose size can't be measured makes the source evict keys.
+    pub(crate) risks_evictions: bool,
 }
 
 /// The cost of one value for the rate limit.
@@ -132,6 +131,7 @@ impl Throttle {
             underestimation: 1.0,
             weighed_keys: 0,
             mean_name_bytes: 0,
+            risks_evictions: false,
         }
     }
 

@@ -96,6 +96,11 @@ impl LoginArguments {
 }
 
 impl Endpoint {
+    /// True if its addresses can only lead to this machine.
+    pub(crate) fn is_local(&self) -> bool {
+        self.location.addresses.iter().all(Address::is_local)
+    }
+
     /// Connects to the server. If the user has named Sentinels, that is the primary which they name now.
     pub(crate) fn connect(&self) -> Result<Reached, String> {
         if let ([address], None) = (&self.location.addresses[..], &self.location.group) {

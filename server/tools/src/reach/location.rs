@@ -7,6 +7,7 @@
 
 use percent_encoding::percent_decode_str;
 use std::fmt;
+use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -23,6 +24,18 @@ pub(crate) enum Address {
 }
 
 impl Address {
+    /// True if it can only lead to this machine.
+    pub(crate) fn is_local(&self) -> bool {
+        let Address::Tcp(host, port) = self else {
+            return true;
+        };
+        let places = (host.as_str(), *port).to_socket_addrs();
+        places.is_ok_and(|places| {
+            let mut ips = places.map(|place| place.ip().to_canonical());
+            ips.all(|ip| ip.is_loopback() || ip.is_unspecified())
+        })
+    }
+
     fn parse(text: &str, default_port: u16) -> Result<Address, String> {
         if text.contains('/') {
             return Ok(Address::Unix(text.into()));

@@ -103,3 +103,11 @@ pub(crate) fn counts<'i>(info: &'i str, prefix: &str) -> impl Iterator<Item = (&
 pub(crate) fn figure(info: &str, name: &str) -> Option<u64> {
     field(info, name)?.parse().ok()
 }
+
+/// The number of keys in all databases that INFO lists.
+pub(crate) fn total_keys(info: &str) -> u64 {
+    // Redis 8 also has lines such as `db0_distrib_strings_sizes`.
+    counts(info, "db")
+        .filter(|(db, _)| db.parse::<u32>().is_ok())
+        .fold(0, |sum, (_, keys)| keys.saturating_add(sum))
+}

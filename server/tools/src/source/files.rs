@@ -8,8 +8,7 @@ use super::{Brought, DETACHED, Failure, Source, origin};
 use crate::now;
 use crate::progress::ProgressLine;
 use crate::reach::client::{Client, text_of};
-use crate::reach::location::Address;
-use crate::reach::reply::{field, figure};
+use crate::reach::reply::{field, figure, total_keys};
 use data::resp::value::Value;
 use persistence::aof::folder::{Folder, FolderFault};
 use persistence::aof::manifest::{Listed, Manifest};
@@ -20,7 +19,6 @@ use persistence::disk::RealDisk;
 use runtime::clock::Instant;
 use std::fs::{File, Metadata};
 use std::io::{Read, Seek};
-use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -47,14 +45,6 @@ struct Pinned {
     size: u64,
 }
 
-fn is_local(address: &Address) -> bool {
-    let Address::Tcp(host, port) = address else {
-        return true;
-    };
-    let places = (host.as_str(), *port).to_socket_addrs();
-    places.is_ok_and(|mut places| places.all(|place| IpAddr::is_loopback(&place.ip())))
-}
-
 impl Source for Files {
     fn pour(
         &mut self,
@@ -73,7 +63,7 @@ impl Files {
         draft: &mut Draft<'_>,
         progress: &mut ProgressLine,
     ) -> Result<Brought, String> {
-        if !is_local(client.address()) {
+        if !client.address().is_local() {
             return Err(
                 "the files of a server on another machine can't be copied: leave out --files"
                     .to_owned(),
@@ -194,6 +184,8 @@ fn copy_log(
         let gap = "the last writes, which the server could not append to its AOF";
         origin.left_out.push(gap.to_owned());
     }
+    // The commands after the base may have created or deleted any number of keys.
+    origin.keys = Some(total_keys(&client.info_section("keyspace")?.required()?));
     let timestamps = client.parameter("aof-timestamp-enabled");
     origin.timestamps = timestamps.ok().map(|setting| setting == "yes");
     let aof = Folder::new(folder.join(&inner), &name);

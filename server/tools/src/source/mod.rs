@@ -109,6 +109,12 @@ pub(super) struct BackupOptions {
     pub(super) follow: Duration,
     /// The server for which the snapshot is converted.
     pub(super) target: Option<Target>,
+    /// The name of the source, if the user has given one.
+    pub(super) source_name: Option<String>,
+    /// True if a scan counts as complete although the server got writes meanwhile.
+    pub(super) accepts_scan: bool,
+    /// True if a scan may read an element that could make the server evict keys.
+    pub(super) risks_evictions: bool,
 }
 
 /// Source that fits the options.

@@ -1,7 +1,11 @@
 //! Backup source: SCAN and DUMP, for a server or cluster that allows no replication. Each key is whole, and of its own moment.
+//!
+//! So an item that moves from a key which is not read yet to one which is, as by RENAME or LMOVE, is in neither. The backup is only
+//! whole if the server's statistics show that it has run no write meanwhile.
 
 use super::link::unwritten;
 use super::{BackupOptions, Brought, DETACHED, Failure, Source, compatible_libraries, origin};
+use crate::live::counters::Counters;
 use crate::live::definitions::{Definitions, Detail};
 use crate::live::dump::{self, Dump};
 use crate::live::losses::Losses;
@@ -22,6 +26,8 @@ use persistence::rdb::format::Version;
 use persistence::snapshot::merge::Merge;
 use runtime::clock::unix_now;
 use std::io::{BufWriter, Write};
+
+const MOVED_ITEMS: &str = "perhaps keys or elements that were renamed or moved while the keys were read one after the other";
 
 pub(super) struct Scan<'a> {
     pub(super) wanted: &'a BackupOptions,
@@ -47,6 +53,7 @@ impl Source for Scan<'_> {
                 Side::connect(&[locator], End::Source, &Selection::default())
             };
         let mut side = side?.for_reading(None)?;
+        side.throttle.risks_evictions = self.wanted.risks_evictions;
         if side.nodes().len() > 1 && !self.wanted.whole_cluster {
             return Err(Failure::Other(
                 "a cluster is copied key by key only as a whole: add --cluster".to_owned(),
@@ -54,6 +61,7 @@ impl Source for Scan<'_> {
         }
         progress.say("The keys are read one after the other, and not at one instant");
         origin.copied_from = Some(now().to_string());
+        let counters = Counters::default().read_again(&mut side)?;
         let was_detached = is_detached(&mut side)?;
         let mut losses = Losses::default();
         let detail = Detail::common_to(&[&side]);
@@ -72,6 +80,14 @@ impl Source for Scan<'_> {
         copy_keys(&mut side, &mut snapshot, &mut losses, self.wanted, progress)?;
         side.check_layout()?;
         origin.left_out = snapshot.finish().map_err(unwritten)?;
+        if may_have_written(&mut side, &counters)? {
+            if self.wanted.accepts_scan {
+                origin.accepted_gaps.push(MOVED_ITEMS.to_owned());
+            } else {
+                origin.left_out.push(MOVED_ITEMS.to_owned());
+                progress.say("The server got writes meanwhile, or hides that. --accept-scan lets such a backup count as complete");
+            }
+        }
         if was_detached || is_detached(&mut side)? {
             origin.left_out.push(DETACHED.to_owned());
         }
@@ -94,6 +110,14 @@ impl Source for Scan<'_> {
             fault: None,
         })
     }
+}
+
+/// False only if the statistics show that no server has run a write since they were `before`.
+fn may_have_written(side: &mut Side, before: &Counters) -> Result<bool> {
+    let after = before.read_again(side)?;
+    Ok(!(before.are_known && after.are_known)
+        || after.were_reset_since(before)
+        || !after.writes_since(before).is_empty())
 }
 
 /// The first version from 12 on in which these servers load all state of their streams. Darter does so in any version.

@@ -2,13 +2,14 @@
 //! target's other clients.
 
 use super::Session;
+use crate::import::claim::Claim;
 use crate::import::copier::Copier;
-use crate::import::counters::{Counters, blocked_writers};
 use crate::import::streams::Scope;
 use crate::import::verdict::Verdict;
-use crate::live::Result;
+use crate::live::counters::{Counters, blocked_writers};
 use crate::live::definitions::{Definitions, Detail};
 use crate::live::side::Side;
+use crate::live::{Result, Trouble};
 use data::ordered::OrderedSet;
 use runtime::clock::Instant;
 use std::time::Duration;
@@ -94,7 +95,12 @@ impl Review {
     }
 
     /// Gives the target the source's definitions, if those of either side have changed.
-    fn copy_definitions(&mut self, source: &mut Side, target: &mut Side) -> Result<()> {
+    fn copy_definitions(
+        &mut self,
+        source: &mut Side,
+        target: &mut Side,
+        claim: &Claim,
+    ) -> Result<()> {
         let definitions = Definitions::read(source, self.detail)?;
         let old = Definitions::read_target(
             target,
@@ -104,6 +110,19 @@ impl Review {
         if self.source_definitions == definitions && self.target_definitions.as_ref() == Some(&old)
         {
             return Ok(());
+        }
+        // The claim has looked at the source's first definitions. A later one may have the name of one that is the target's own.
+        if self.target_definitions.is_some()
+            && !target.selection.is_whole()
+            && !claim.may_replace_definitions
+        {
+            let conflicts =
+                definitions.conflicts(&old, &self.source_definitions, target, self.detail)?;
+            if let Some(name) = conflicts.iter().next() {
+                return Err(Trouble::Final(format!(
+                    "the target has another version of {name}, and nothing is overwritten without --replace"
+                )));
+            }
         }
         self.refusals = definitions.replace(&old, target, self.detail)?;
         self.source_definitions = definitions;
@@ -153,7 +172,7 @@ impl Session<'_> {
                 self.review.is_target_shared = true;
             }
         }
-        self.review.copy_definitions(source, target)?;
+        self.review.copy_definitions(source, target, self.claim)?;
         let writes = self.counters.writes_since(&self.review.counters);
         if let Some(scope) = Scope::of(&writes, self.feed.way)
             && self.copier.notes.streams.knows(scope)

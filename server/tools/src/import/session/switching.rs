@@ -9,12 +9,12 @@
 
 use super::{Compared, Findings, REVIEW, Session};
 use crate::import::copier::Copier;
-use crate::import::counters::Counters;
 use crate::import::feed::Way;
 use crate::import::proof::{Census, describe_sample, differing_sample};
 use crate::import::streams::Scope;
 use crate::import::verdict::Verdict;
 use crate::live::Result;
+use crate::live::counters::Counters;
 use runtime::clock::Instant;
 
 /// Number of passes after which a failed check, or writes without any effect that a pass could find, go into the verdict.

@@ -1,8 +1,8 @@
 //! The source's own count of its writes, from `INFO commandstats`. It shows changes that are not announced, and whether the
 //! writers have stopped.
 
-use crate::live::Result;
-use crate::live::side::Side;
+use super::Result;
+use super::side::Side;
 use crate::reach::client::text_of;
 use crate::reach::reply::{counts, elements, figure, fixed, printable, strings};
 use data::ordered::OrderedMap;
@@ -10,11 +10,11 @@ use engine::command::flags::Flags;
 use engine::command::table::table;
 
 #[derive(Clone, Default)]
-pub(super) struct Counters {
+pub(crate) struct Counters {
     /// False if the source hides them.
-    pub(super) are_known: bool,
+    pub(crate) are_known: bool,
     commands: OrderedMap<String, Command>,
-    pub(super) evictions: u64,
+    pub(crate) evictions: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -24,7 +24,7 @@ struct Command {
 }
 
 /// True for a write that changes function libraries, search indexes or their dictionaries.
-pub(super) fn changes_definitions(name: &str) -> bool {
+pub(crate) fn changes_definitions(name: &str) -> bool {
     let is_of_keys = ["ft.sug", "ft.add", "ft.safeadd", "ft.del"]
         .iter()
         .any(|start| name.trim_start_matches('_').starts_with(start));
@@ -42,7 +42,7 @@ fn drops_index(name: &str) -> bool {
 
 /// True for a write that may change keys which it does not name: any one that names none, as FLUSHALL and CLUSTER FLUSHSLOT do, and
 /// any one that Darter does not know.
-pub(super) fn changes_any_key(name: &str) -> bool {
+pub(crate) fn changes_any_key(name: &str) -> bool {
     let row = table()
         .by_original_name(name.as_bytes())
         .map(|id| table().row(id));
@@ -52,7 +52,7 @@ pub(super) fn changes_any_key(name: &str) -> bool {
 }
 
 /// True for the writes of modules that send no events. RedisTimeSeries sends none for a target that a late sample changes.
-pub(super) fn has_no_event(name: &str) -> bool {
+pub(crate) fn has_no_event(name: &str) -> bool {
     ["bf.", "cf.", "cms.", "topk.", "tdigest.", "ts.", "ft.sug"]
         .iter()
         .any(|prefix| name.starts_with(prefix))
@@ -88,7 +88,7 @@ fn is_write(side: &mut Side, node: usize, name: &str) -> Result<bool> {
 }
 
 /// The number of clients that wait in a write such as BLPOP. If a server hides their commands, all its blocked clients count.
-pub(super) fn blocked_writers(side: &mut Side) -> Result<u64> {
+pub(crate) fn blocked_writers(side: &mut Side) -> Result<u64> {
     let mut count: u64 = 0;
     for node in side.nodes() {
         let info = side.info(node, "clients")?.unwrap_or_default();
@@ -116,7 +116,7 @@ fn blocked_command(line: &str) -> Option<&str> {
 
 impl Counters {
     /// Reads the present counts. These earlier ones tell which commands write.
-    pub(super) fn read_again(&self, source: &mut Side) -> Result<Counters> {
+    pub(crate) fn read_again(&self, source: &mut Side) -> Result<Counters> {
         let mut now = Counters {
             are_known: true,
             ..Counters::default()
@@ -147,7 +147,7 @@ impl Counters {
     }
 
     /// The names of the writes that have run since `earlier`.
-    pub(super) fn writes_since(&self, earlier: &Counters) -> Vec<String> {
+    pub(crate) fn writes_since(&self, earlier: &Counters) -> Vec<String> {
         let has_run = |name: &String, command: &Command| {
             command.writes && earlier.commands.get(name).map_or(0, |old| old.calls) != command.calls
         };
@@ -167,17 +167,17 @@ impl Counters {
     }
 
     /// The number of all writes of keys.
-    pub(super) fn key_writes(&self) -> u64 {
+    pub(crate) fn key_writes(&self) -> u64 {
         self.sum(|name| !changes_definitions(name))
     }
 
     /// The number of all writes that may have deleted the documents of an index.
-    pub(super) fn index_drops(&self) -> u64 {
+    pub(crate) fn index_drops(&self) -> u64 {
         self.sum(drops_index)
     }
 
     /// True if CONFIG SET has run since `earlier`. Events may have been off for a while.
-    pub(super) fn was_configured_since(&self, earlier: &Counters) -> bool {
+    pub(crate) fn was_configured_since(&self, earlier: &Counters) -> bool {
         let calls = |counters: &Counters| {
             counters
                 .commands
@@ -188,7 +188,7 @@ impl Counters {
     }
 
     /// True if CONFIG RESETSTAT has run since `earlier`, which hides any write.
-    pub(super) fn were_reset_since(&self, earlier: &Counters) -> bool {
+    pub(crate) fn were_reset_since(&self, earlier: &Counters) -> bool {
         earlier.commands.iter().any(|(name, old)| {
             self.commands
                 .get(name)
