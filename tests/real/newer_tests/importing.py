@@ -235,7 +235,7 @@ class ImportTest(NewerTest):
             def handle(self) -> None:
                 with contextlib.closing(BinaryLink(server.port, PATIENCE)) as link, contextlib.suppress(OSError):
                     while head := self.rfile.readline():
-                        words = [self.rfile.read(int(self.rfile.readline()[1:]) + 2)[:-2].decode() for _ in range(int(head[1:]))]
+                        words = [self.rfile.read(int(self.rfile.readline()[1:]) + 2)[:-2].decode("latin-1") for _ in range(int(head[1:]))]
                         try:
                             self.wfile.write(encoded(answer(link, words)))
                         except ReplyError as error:

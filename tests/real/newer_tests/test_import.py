@@ -1,5 +1,6 @@
 """`darter import` and `darter backup` with running sources."""
 
+import contextlib
 import signal
 import time
 from typing import Any
@@ -212,7 +213,7 @@ class Values(ImportTest):
         run(source, "MOVE set0 9")
         address = self.proxy(source, answer)
         self.assertRegex(self.assert_tool(3, "import", address, "--to", target.address, "--once"), "NOT CHECKED:\n.*only if the writers were stopped")
-        self.assert_tool(0, "backup", source.folder / "backups", "--from", address)
+        self.assertIn("renamed or moved", self.assert_tool(3, "backup", source.folder / "backups", "--from", address))
         for copy in (target, self.cluster.server(DARTER, ["--dir", str(next((source.folder / "backups").iterdir()))])):
             self.assert_same([source], [copy])
 
@@ -271,12 +272,17 @@ class Guards(ImportTest):
         source.ask("FLUSHALL")
         self.assertIn("has lost most keys", self.assert_import(1, source, target))
 
-    def test_a_full_target_evicts_nothing_and_the_import_can_go_on(self) -> None:
+    def test_a_full_target_evicts_only_after_the_import_which_can_go_on(self) -> None:
         source, target = self.pair([])
-        run(source, "DEBUG POPULATE 2000 key 5000")
         run(target, "CONFIG SET maxmemory 4mb maxmemory-policy allkeys-lru")
-        self.assertIn("OOM", self.assert_import(1, source, target, "--once"))
-        self.assertEqual(target.fields("INFO", "stats")["evicted_keys"], "0")
+        with contextlib.closing(BinaryLink(target.port, PATIENCE)) as link:
+            running = self.start(source, target)
+            # This connection keeps the target in import mode after the tool's end.
+            link.ask("CLIENT", "IMPORT-SOURCE", "ON")
+            source.ask("EVAL", "for n = 1, 2000 do redis.call('SET', n, string.rep('v', 5000)) end", 0)
+            running.expect("OOM")
+            self.assertEqual((running.wait(PATIENCE), target.fields("INFO", "stats")["evicted_keys"]), (1, "0"))
+        until("the end of import mode", lambda: target.ask("CONFIG", "GET", "import-mode")[1] == "no")
         run(target, "CONFIG SET maxmemory 40mb")
         self.assert_import(0, source, target, "--once")
         self.assert_same([source], [target])

@@ -92,7 +92,7 @@ class Verdicts(ImportTest):
                         run(source, write)
                     return link.ask(*words)
 
-                copy = self.restored(self.proxy(source, answer))
+                copy = self.restored(self.proxy(source, answer), "--accept-scan")
                 self.assertEqual([(copy.ask("GET", key), copy.ask("TTL", key) > 0) for key in "abcd"], [("new", key in "ab") for key in "abcd"])
                 self.assertEqual(run(copy, "TS.GET raw; TS.GET sums LATEST"), [[2, "1"], [0, "2"]])
 

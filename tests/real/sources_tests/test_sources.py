@@ -93,11 +93,18 @@ class Harm(ImportTest):
                     text = self.assert_harmless(source, 3, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
                     self.assertIn('maxmemory: 1 key, "large"', text)
 
-    def test_a_user_without_scripts_reads_a_value_that_exceeds_the_room(self) -> None:
+    def test_a_user_without_scripts_needs_a_flag_for_a_value_that_exceeds_the_room(self) -> None:
         source = self.nearly_full_cache("for i = 1, 60 do redis.call('RPUSH', 'large', long) end")
         source.ask("ACL", "SETUSER", "default", "-@scripting")
-        text = self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
-        self.assertEqual(text.count("read without being measured"), 1, text)
+        self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once", "--risk-evictions")
+
+    def test_a_user_without_scripts_reads_no_huge_element(self) -> None:
+        for words in ("'RPUSH', 'large'", "'XADD', 'large', '*', 'f'"):
+            source = self.nearly_full_cache(f"for i = 1, 600 do redis.call({words}, i == 300 and string.rep(long, 60) or i) end")
+            source.ask("ACL", "SETUSER", "default", "-@scripting")
+            text = self.assert_harmless(source, 3, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+            self.assertIn('maxmemory: 1 key, "large"', text)
+            self.assertEqual(text.count("--risk-evictions"), 1, text)
 
     def test_a_source_that_lacks_eval_ro_is_measured(self) -> None:
         """Redis 6 has no EVAL_RO. A newer Redis stands in for it, with that command removed."""
@@ -109,7 +116,7 @@ class Harm(ImportTest):
     def test_a_paused_source_that_lacks_eval_ro_is_read(self) -> None:
         source = self.nearly_full_cache("for i = 1, 60 do redis.call('RPUSH', 'large', long) end", "--rename-command", "EVAL_RO", "")
         source.ask("CLIENT", "PAUSE", 600_000, "WRITE")
-        text = self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once")
+        text = self.assert_harmless(source, 0, "import", source.address, "--to", self.cluster.server(DARTER).address, "--once", "--risk-evictions")
         self.assertNotIn("does not answer", text)
 
     def with_large_lua_heap(self, creation: str) -> Node:
@@ -269,7 +276,8 @@ class Reaching(ImportTest):
         target.arguments = lambda: [str(file)]
         target.start()
         replica = self.follow(DARTER, target)
-        self.start(source, target).kill()
+        # The mode would end with the tool.
+        self.start(source, target).send_signal(signal.SIGSTOP)
         run(target, "CONFIG REWRITE; FAILOVER")
         until("the failover", lambda: replica.primary_port() is None and target.ask("CONFIG", "GET", "import-mode")[1] == "no")
         self.assertNotIn("import-", file.read_text())

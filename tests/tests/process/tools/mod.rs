@@ -10,6 +10,7 @@ mod damaged_streams;
 mod kills;
 mod manual;
 mod points_in_time;
+mod secrets;
 mod server_checks;
 
 use std::fs::File;
