@@ -15,11 +15,11 @@ mod changes;
 mod claim;
 mod comparison;
 mod copier;
-mod counters;
 mod events;
 mod feed;
 mod files;
 mod fingerprints;
+mod heartbeat;
 mod proof;
 mod resting;
 mod session;
@@ -29,6 +29,7 @@ mod switch;
 mod verdict;
 mod verify;
 
+use crate::live::counters::Counters;
 use crate::live::losses::Losses;
 use crate::live::selection::{Mapping, Selection};
 use crate::live::side::{End, Side};
@@ -40,7 +41,6 @@ use crate::reach::locator::Locator;
 use crate::reach::tls::TlsArguments;
 use crate::{complain, say};
 use claim::Claim;
-use counters::Counters;
 use data::ordered::OrderedSet;
 use runtime::clock::Instant;
 use session::Session;
@@ -100,6 +100,9 @@ pub(super) struct Arguments {
     /// Reads at most this many keys a second. Each KiB of a value counts as one, each time it is read
     #[arg(long, value_name = "KEYS")]
     rate: Option<NonZeroU32>,
+    /// Reads a large value although its elements can't be measured, and one of them may make the source evict keys
+    #[arg(long)]
+    risk_evictions: bool,
     /// Time for which writes to the source are reported after the switch [default: 60, with --once 0]
     #[arg(long, value_name = "SECONDS")]
     watch: Option<u64>,
@@ -128,6 +131,7 @@ struct Route {
     target: Locator,
     selection: Selection,
     rate: Option<NonZeroU32>,
+    risks_evictions: bool,
 }
 
 /// The state that outlasts a cut.
@@ -172,6 +176,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         target: Locator::new(target),
         selection,
         rate: arguments.rate,
+        risks_evictions: arguments.risk_evictions,
     };
     if arguments.verify {
         let [source, target] = route.connect()?;
@@ -190,7 +195,10 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         if !import.claim.is_held() {
             return why;
         }
-        format!("{}. The same command continues the import. To give it up, set import-mode to no on the target", why.trim_end_matches('.'))
+        format!(
+            "{}. The same command continues the import",
+            why.trim_end_matches('.')
+        )
     })
 }
 
@@ -226,7 +234,9 @@ impl Route {
                 "two of the sources are the same server".to_owned(),
             ));
         }
-        Ok([source.for_reading(self.rate)?, target.for_reading(None)?])
+        let mut source = source.for_reading(self.rate)?;
+        source.throttle.risks_evictions = self.risks_evictions;
+        Ok([source, target.for_reading(None)?])
     }
 }
 
@@ -267,7 +277,7 @@ impl Import<'_> {
         self.claim.take(&mut source, &mut target)?;
         if is_first {
             say(
-                "The target is in import mode until the switch, also if this tool is stopped. Writes of its other clients are undone",
+                "The target is in import mode until the switch, or until this tool is stopped. Writes of its other clients are undone",
             );
         }
         let counters = Counters::default().read_again(&mut source)?;
