@@ -4,4 +4,4 @@ description: A drop-in replacement for Redis, as a single server, a group with S
 type: application
 version: 1.0.0
 appVersion: 1.0.0
-kubeVersion: ">=1.25.0-0"
+kubeVersion: ">=1.30.0-0"

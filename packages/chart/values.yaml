@@ -114,6 +114,9 @@ maxmemory: 75%
 # Further lines of redis.conf for the servers.
 config: ""
 
+# Admission policies that let a rolling restart take down a pod only while all others are available. They belong to no namespace, so
+# creating them needs rights for the whole cluster: see "Rollouts" in docs/reference/kubernetes.md.
+rolloutPolicy: {create: true}
 # Pause between two pods of a rolling restart, in which the other servers notice that the first is back.
 minReadySeconds: 10
 # Half of it is for the failover of a primary, the rest for writing files.

@@ -315,7 +315,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: darter-pods
-  # After all pods have ended, the first may be a replica that is not ready without a later one.
+  # With ordered pods, a first pod that has no machine, or is a replica that waits for a later pod, would keep the others from starting.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
@@ -430,3 +430,118 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 8Gi}}
+
+---
+# Source: darter/templates/rollout-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: darter.availability
+  labels:
+    app.kubernetes.io/name: darter
+    app.kubernetes.io/instance: "darter"
+  annotations:
+    # An API server stops watching StatefulSets with the last such policy, and later policies see nothing until it restarts.
+    helm.sh/resource-policy: keep
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}]
+    objectSelector:
+      matchLabels:
+        app.kubernetes.io/name: darter
+        app.kubernetes.io/instance: "darter"
+        app.kubernetes.io/component: server
+  matchConditions:
+    # The controller's user differs between clusters. But kubectl and the garbage collector name a propagation policy, and it does not.
+    - name: by-the-controller
+      expression: "!has(request.options.propagationPolicy)"
+    # A pod that is down may need the update to recover. One that is preempted or evicted has to leave its machine.
+    - name: of-a-working-pod
+      expression: >-
+        !has(oldObject.metadata.deletionTimestamp) && has(oldObject.status.conditions) &&
+        oldObject.status.conditions.exists(condition, condition.type == 'Ready' && condition.status == 'True') &&
+        !oldObject.status.conditions.exists(condition, condition.type == 'DisruptionTarget' && condition.status == 'True')
+  variables:
+    - name: number
+      expression: int(request.name.substring(request.name.lastIndexOf('-') + 1))
+  paramKind: {apiVersion: apps/v1, kind: StatefulSet}
+  validations:
+    - expression: >-
+        variables.number >= params.spec.replicas ||
+        params.status.?observedGeneration.orValue(0) == params.metadata.generation &&
+        params.status.?availableReplicas.orValue(0) == params.spec.replicas && params.status.replicas == params.spec.replicas
+      message: The rollout waits until all pods are available. If a pod needs the update to become ready, delete that pod
+---
+# Source: darter/templates/rollout-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: darter.terminations
+  labels:
+    app.kubernetes.io/name: darter
+    app.kubernetes.io/instance: "darter"
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}]
+    objectSelector:
+      matchLabels:
+        app.kubernetes.io/name: darter
+        app.kubernetes.io/instance: "darter"
+        app.kubernetes.io/component: server
+  matchConditions:
+    # The controller's user differs between clusters. But kubectl and the garbage collector name a propagation policy, and it does not.
+    - name: by-the-controller
+      expression: "!has(request.options.propagationPolicy)"
+    # A pod that is down may need the update to recover. One that is preempted or evicted has to leave its machine.
+    - name: of-a-working-pod
+      expression: >-
+        !has(oldObject.metadata.deletionTimestamp) && has(oldObject.status.conditions) &&
+        oldObject.status.conditions.exists(condition, condition.type == 'Ready' && condition.status == 'True') &&
+        !oldObject.status.conditions.exists(condition, condition.type == 'DisruptionTarget' && condition.status == 'True')
+  variables:
+    - name: number
+      expression: int(request.name.substring(request.name.lastIndexOf('-') + 1))
+  paramKind: {apiVersion: v1, kind: Pod}
+  validations:
+    - expression: >-
+        !has(params.metadata.deletionTimestamp) ||
+        int(params.metadata.name.substring(params.metadata.name.lastIndexOf('-') + 1)) > variables.number ||
+        !params.status.?conditions.orValue([]).exists(condition, condition.type == 'Ready' && condition.status == 'True')
+      message: The rollout waits for another pod that is ending
+---
+# Source: darter/templates/rollout-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: darter.availability
+  labels:
+    app.kubernetes.io/name: darter
+    app.kubernetes.io/instance: "darter"
+  annotations:
+    # An API server stops watching StatefulSets with the last such policy, and later policies see nothing until it restarts.
+    helm.sh/resource-policy: keep
+spec:
+  policyName: darter.availability
+  validationActions: [Deny]
+  paramRef:
+    parameterNotFoundAction: Allow
+    name: darter
+---
+# Source: darter/templates/rollout-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: darter.terminations
+  labels:
+    app.kubernetes.io/name: darter
+    app.kubernetes.io/instance: "darter"
+spec:
+  policyName: darter.terminations
+  validationActions: [Deny]
+  paramRef:
+    parameterNotFoundAction: Allow
+    selector:
+      matchLabels:
+        app.kubernetes.io/name: darter
+        app.kubernetes.io/instance: "darter"
+        app.kubernetes.io/component: server

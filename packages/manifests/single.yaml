@@ -223,7 +223,7 @@ metadata:
 spec:
   replicas: 1
   serviceName: darter-pods
-  # After all pods have ended, the first may be a replica that is not ready without a later one.
+  # With ordered pods, a first pod that has no machine, or is a replica that waits for a later pod, would keep the others from starting.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
