@@ -104,13 +104,14 @@ prometheusRule: {enabled: false, labels: {}}
 # of a NetworkPolicy. An empty list stands for all pods of the namespace.
 networkPolicy: {enabled: false, clients: [], monitoring: []}
 
-# The server starts a core for each processor that it may use, so set a CPU limit on large machines.
+# The server starts a core for each processor that it may use. Without a CPU limit or `maxmemory`, it takes at most one for each 128Mi.
 resources:
   requests: {cpu: 100m}
   limits: {memory: 1Gi}
 
-# A share of the memory limit, or a size such as 500mb. The limit must be at least 1.25 times this, 32Mi, and 4Mi for each core.
-maxmemory: 75%
+# By default the largest share of the memory limit that leaves room for snapshots, replicas and clients, as in docs/sizing.md.
+# Your own value is a share such as 50%, or a size such as 500mb. Set one if `config` changes a budget or `cores`.
+maxmemory: ""
 # Further lines of redis.conf for the servers.
 config: ""
 

@@ -32,10 +32,11 @@ data:
     dir /data
     save ""
     appendonly yes
-    maxmemory 75%
+    maxmemory 25%
     shutdown-timeout 20
     shutdown-on-sigterm failover
     repl-diskless-sync-delay 0
+    client-output-buffer-limit replica 128mb 32mb 60
     cluster-enabled yes
     cluster-node-timeout 5000
     cluster-allow-replica-migration no
@@ -141,6 +142,8 @@ data:
     {
         access /acl/users.acl /etc/darter/server.conf
         [ -z "$password" ] || echo "masterauth $word"
+        # The buffers of more cores would not fit beside maxmemory.
+        [ -z "${MAX_CORES:-}" ] || (($(nproc) <= MAX_CORES)) || echo "cores $MAX_CORES"
         [ ! -d /acl ] || echo "include /acl/users.acl"
     } >/run/darter/server.conf
     [ "$ARCHITECTURE" != sentinel ] || {
@@ -405,7 +408,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 158204c86394c32546fee66d42f0e7b6939cfc990f140e2bf75fb710a804d0b0
+        darter/files: 2e16a7d6af278d2b7618500d1f19d482c9e9d1f74b141119fa7178ddbf1d1375
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -447,6 +450,7 @@ spec:
               value: darter-pods.$(NAMESPACE).svc.cluster.local
             - name: REDISCLI_AUTH
               valueFrom: {secretKeyRef: {name: "darter", key: password}}
+            - {name: MAX_CORES, value: "8"}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP

@@ -32,10 +32,11 @@ data:
     dir /data
     save ""
     appendonly yes
-    maxmemory 75%
+    maxmemory 25%
     shutdown-timeout 20
     shutdown-on-sigterm failover
     repl-diskless-sync-delay 0
+    client-output-buffer-limit replica 256mb 64mb 60
     with-sentinel /etc/darter/sentinel.conf
     # A replica waits this long at an outdated address before it resolves the name of its primary again.
     repl-timeout 20
@@ -142,6 +143,8 @@ data:
     {
         access /acl/users.acl /etc/darter/server.conf
         [ -z "$password" ] || echo "masterauth $word"
+        # The buffers of more cores would not fit beside maxmemory.
+        [ -z "${MAX_CORES:-}" ] || (($(nproc) <= MAX_CORES)) || echo "cores $MAX_CORES"
         [ ! -d /acl ] || echo "include /acl/users.acl"
     } >/run/darter/server.conf
     [ "$ARCHITECTURE" != sentinel ] || {
@@ -331,7 +334,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: d4ac299de1516f798b5f8fc70edf3d782255bd062f812a20eca07f1caff04ebd
+        darter/files: 1664a2e5adcaf5880c5dbae716c06dd8194cd2547983d5b86af491600b72a556
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -373,6 +376,7 @@ spec:
               value: darter-pods.$(NAMESPACE).svc.cluster.local
             - name: REDISCLI_AUTH
               valueFrom: {secretKeyRef: {name: "darter", key: password}}
+            - {name: MAX_CORES, value: "8"}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: QUORUM, value: "2"}

@@ -15,7 +15,7 @@ data:
     dir /data
     save ""
     appendonly yes
-    maxmemory 75%
+    maxmemory 37%
     shutdown-timeout 20
   functions: |
     # Shared by the scripts of pods and Jobs. A pod's number is the end of its name. In a cluster, each SHARD_SIZE pods in a row are a primary and
@@ -118,6 +118,8 @@ data:
     {
         access /acl/users.acl /etc/darter/server.conf
         [ -z "$password" ] || echo "masterauth $word"
+        # The buffers of more cores would not fit beside maxmemory.
+        [ -z "${MAX_CORES:-}" ] || (($(nproc) <= MAX_CORES)) || echo "cores $MAX_CORES"
         [ ! -d /acl ] || echo "include /acl/users.acl"
     } >/run/darter/server.conf
     [ "$ARCHITECTURE" != sentinel ] || {
@@ -238,7 +240,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 9c5361182f0d8349cfdefe00b923f01a535635793eff34529315ae43eae29654
+        darter/files: 711788f4e88a631c8ac2e9bf0dea6e9a94993e5eca5e9ee9db95a29636a217c9
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -279,6 +281,7 @@ spec:
               value: darter-pods.$(NAMESPACE).svc.cluster.local
             - name: REDISCLI_AUTH
               valueFrom: {secretKeyRef: {name: "darter", key: password}}
+            - {name: MAX_CORES, value: "8"}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
           command: [bash, /etc/darter/start]

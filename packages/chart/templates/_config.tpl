@@ -18,11 +18,15 @@ http-port 9121
 dir /data
 save ""
 appendonly {{ ternary "yes" "no" .Values.persistence.enabled }}
-maxmemory {{ .Values.maxmemory }}
+maxmemory {{ with .Values.maxmemory }}{{ . }}{{ else }}{{ include "darter.dataPercent" . }}%{{ end }}
 shutdown-timeout {{ div .Values.terminationGracePeriodSeconds 2 }}
 {{- if ne .Values.architecture "single" }}
 shutdown-on-sigterm failover
 repl-diskless-sync-delay 0
+{{- if not .Values.maxmemory }}
+{{- $stream := include "darter.streamMiB" . }}
+client-output-buffer-limit replica {{ $stream }}mb {{ div $stream 4 }}mb 60
+{{- end }}
 {{- end }}
 {{- if eq .Values.architecture "sentinel" }}
 with-sentinel /etc/darter/sentinel.conf

@@ -30,8 +30,8 @@ app.kubernetes.io/component: server
 {{- define "darter.bytes" -}}
 {{- $decimal := dict "m" 1e-3 "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 }}
 {{- $binary := dict "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 }}
-{{- $number := regexFind "^[0-9.]+" . }}
-{{- get (merge $decimal $binary) (trimPrefix $number .) | mulf $number | ceil | int64 }}
+{{- $number := regexFind "^[0-9.]+([eE][-+]?[0-9]+)?" (toString .) }}
+{{- get (merge $decimal $binary) (trimPrefix $number (toString .)) | mulf $number | ceil | int64 }}
 {{- end }}
 
 {{/* What to type before an upgrade to a larger persistence.size. */}}

@@ -46,7 +46,7 @@ template:
           requests: {cpu: 100m, memory: 64Mi}
           {{- if not (or $job.claim $job.url) }}
           limits: {memory: 128Mi}
-          {{- else if (.Values.resources.limits).memory }}
+          {{- else if ((.Values.resources).limits).memory }}
           limits: {memory: {{ .Values.resources.limits.memory }}}
           {{- end }}
         volumeMounts:
@@ -58,7 +58,7 @@ template:
           - {name: installed, mountPath: /installed, readOnly: true}
           {{- end }}
     volumes:
-      {{- include "darter.volumes" (dict "root" . "optional" (eq $job.script "shrink")) | nindent 6 }}
+      {{- include "darter.volumes" (dict "root" . "optional" (has $job.script (list "shrink" "check-memory"))) | nindent 6 }}
       {{- if eq $job.script "shrink" }}
       - {name: installed, configMap: {name: {{ include "darter.name" . }}, optional: true}}
       {{- end }}

@@ -8,7 +8,7 @@
 {{- if and (.Values.plainService).enabled (eq .Values.architecture "single") }}
   {{- fail "plainService needs the architecture sentinel or cluster. The Service of a single server suits all clients" }}
 {{- end }}
-{{- if and (.Values.tier).enabled (regexMatch "^0+[a-zA-Z]*$" .Values.maxmemory) }}
+{{- if and (.Values.tier).enabled (regexMatch "^0+[a-zA-Z]*$" (.Values.maxmemory | default "")) }}
   {{- fail "tier needs maxmemory" }}
 {{- end }}
 {{- if and (.Values.restore).path (not (or (.Values.restore).existingClaim (.Values.restore).url)) }}

@@ -57,6 +57,9 @@ spec:
             - name: REDISCLI_AUTH
               valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}
             {{- end }}
+            {{- if and ((.Values.resources).limits).memory (not ((.Values.resources).limits).cpu) (not .Values.maxmemory) }}
+            - {name: MAX_CORES, value: "{{ include "darter.maxCores" . }}"}
+            {{- end }}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
           {{- if eq .Values.architecture "sentinel" }}

@@ -94,7 +94,14 @@ class Single(Installed, Deletions):
     values = {"architecture": "single"}
 
     def test_maxmemory_follows_the_limit(self) -> None:
-        self.assertIn(f"maxmemory:{768 << 20}\r", self.release.ask("darter-0", "INFO", "memory"))
+        self.assertIn(f"maxmemory:{(1 << 30) * 37 // 100}\r", self.release.ask("darter-0", "INFO", "memory"))
+
+    def test_an_upgrade_does_not_lower_maxmemory_below_the_data(self) -> None:
+        self.release.ask("darter-0", "SETRANGE", "large", 40 << 20, "x")
+        self.addCleanup(self.release.ask, "darter-0", "DEL", "large")
+        self.assertRaisesRegex(AssertionError, "darter-memory", self.release.apply, resources={"limits": {"memory": "128Mi"}})
+        self.assertIn("the new maxmemory would be 28 MiB", self.release.kubectl("logs", "job/darter-memory"))
+        self.release.apply()
 
 
 class Sentinel(Installed, Restarts, Deletions, Changes):
