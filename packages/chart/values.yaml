@@ -100,9 +100,18 @@ s3:
 serviceMonitor: {enabled: false, interval: 30s, labels: {}}
 prometheusRule: {enabled: false, labels: {}}
 
-# Admits only the release's own pods to the cluster bus. The lists are the peers that reach the ports for clients and for HTTP, as in `from`
-# of a NetworkPolicy. An empty list stands for all pods of the namespace.
-networkPolicy: {enabled: false, clients: [], monitoring: []}
+# The cluster bus and the ports for HTTP have no login, so only the release's own pods reach them. The lists add peers, as in `from` of a
+# NetworkPolicy.
+networkPolicy:
+  # false leaves all ports open.
+  create: true
+  # true also closes the ports for clients to all but `clients`. An empty `clients` or `monitoring` then means all pods of the namespace.
+  enabled: false
+  clients: []
+  # For the ports 9121 and 9122. If this is empty, `serviceMonitor` admits the pods of the operator's Prometheus in any namespace.
+  monitoring: []
+  # Cluster nodes outside the release.
+  bus: []
 
 # The server starts a core for each processor that it may use. Without a CPU limit or `maxmemory`, it takes at most one for each 128Mi.
 resources:

@@ -1,5 +1,36 @@
 # Generated from packages/chart. Needs a Secret named darter with the key password: see docs/reference/kubernetes.md.
 ---
+# Source: darter/templates/network-policy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: darter
+  labels:
+    app.kubernetes.io/name: darter
+    app.kubernetes.io/instance: "darter"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: darter
+      app.kubernetes.io/instance: "darter"
+      app.kubernetes.io/component: server
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: darter
+              app.kubernetes.io/instance: "darter"
+    # The ranges are for ports of `config` and of further containers. Some network plugins know no ranges.
+    - ports:
+        - {port: 6379}
+        - {port: 6380}
+        - {port: 26379}
+        - {port: 1, endPort: 9120}
+        - {port: 9123, endPort: 16378}
+        - {port: 16380, endPort: 65535}
+
+---
 # Source: darter/templates/disruption-budget.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
