@@ -121,7 +121,7 @@ resources:
 # By default the largest share of the memory limit that leaves room for snapshots, replicas and clients, as in docs/sizing.md.
 # Your own value is a share such as 50%, or a size such as 500mb. Set one if `config` changes a budget or `cores`.
 maxmemory: ""
-# Further lines of redis.conf for the servers.
+# Further lines of redis.conf for the servers. The chart keeps them in a Secret.
 config: ""
 
 # Admission policies that let a rolling restart take down a pod only while all others are available. They belong to no namespace, so

@@ -129,6 +129,10 @@ data:
     # Writes the lines that a ConfigMap can't hold, and starts the server beside the scripts that look after it.
     source /etc/darter/functions
     set -e
+    # The files have the data, and those of a Sentinel the password. The group keeps its rights, as a pod may get another user in the same fsGroup.
+    umask 007
+    find /data -ignore_readdir_race -name lost+found -prune -o ! -type l -user "$EUID" -perm /o=rwx -exec chmod o= {} + ||
+        echo "Some files in /data stay open to other users" >&2
     read_secret second second-password
     [ ! -d /auth ] || [ -n "$password" ] || fail "The Secret's key password is missing or empty"
     [ ! -d /tls ] || [ -e /tls/ca.crt ] || [ "$ARCHITECTURE${NEEDS_CERTIFICATE:-}" = single ] ||
@@ -147,7 +151,7 @@ data:
         [ ! -e /tls/ca.crt ] || printf '%s\n' "tls-ca-cert-file /tls/ca.crt" "tls-replication yes"
     }
     {
-        access /acl/users.acl /etc/darter/server.conf
+        access /acl/users.acl /etc/darter/config/server.conf
         [ -z "$password" ] || echo "masterauth $word"
         # The buffers of more cores would not fit beside maxmemory.
         [ -z "${MAX_CORES:-}" ] || (($(nproc) <= MAX_CORES)) || echo "cores $MAX_CORES"
@@ -178,7 +182,7 @@ data:
     
     if [ -n "$password" ]; then
         export DARTER_PASSWORD_REQUIRED_BY=auth.enabled
-        if grep -Eiq '^\s*(requirepass|masterauth|primaryauth)\s' /etc/darter/server.conf; then
+        if grep -Eiqs '^\s*(requirepass|masterauth|primaryauth)\s' /etc/darter/config/server.conf; then
             echo "A password in config overrides that of the Secret, which Jobs and other pods use. Remove it, unless they are equal" >&2
         fi
         # The server checks only its own users. A Sentinel may answer some commands for everyone, but with all of them it reveals the password.
@@ -270,8 +274,8 @@ spec:
         app.kubernetes.io/instance: darter
         app.kubernetes.io/name: darter
       annotations:
-        darter/access: debb7f7f
-        darter/files: 711788f4e88a631c8ac2e9bf0dea6e9a94993e5eca5e9ee9db95a29636a217c9
+        darter/access: 41dcc1db
+        darter/files: 44d122c64719915b5293c650b88c25c9001975442a59ffdd1f35310c3f095a48
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

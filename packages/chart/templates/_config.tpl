@@ -53,8 +53,8 @@ plain-{{ if .Values.tls.existingSecret }}tls-{{ end }}port 6380
 tier-dir /tier
 tier-max-size {{ div (mul (regexFind "[0-9]+" $size | atoi) $unit 1024 9) 10 }}kb
 {{- end }}
-{{- with .Values.config }}
-{{ . }}
+{{- if .Values.config }}
+include /etc/darter/config/server.conf
 {{- end }}
 {{- end }}
 

@@ -62,12 +62,12 @@ See "Larger volumes" in docs/reference/kubernetes.md
 {{- pick $data "password" "second-password" | toYaml }}
 {{- end }}
 
-{{/* Changes with the passwords and users, so that the pods restart. */}}
+{{/* Changes with the passwords, users and `config`, so that the pods restart. It is public, so scrypt makes guessing them slow. */}}
 {{- define "darter.accessDigest" -}}
-{{- $all := list .Release.Namespace .Release.Name }}
+{{- $all := list .Values.config }}
 {{- if include "darter.secret" . }}{{ $all = include "darter.passwords" . | append $all }}{{ end }}
 {{- with (.Values.acl).existingSecret }}{{ $all = lookup "v1" "Secret" $.Release.Namespace . | dig "data" dict | append $all }}{{ end }}
-{{- toJson $all | sha256sum | trunc 8 }}
+{{- derivePassword 1 "maximum" (toJson $all) (print .Release.Namespace "/" .Release.Name) "darter" | sha256sum | trunc 8 }}
 {{- end }}
 
 {{/* The volumes of all pods. Takes `root`, and `optional` for a pod that may precede the Secret. */}}

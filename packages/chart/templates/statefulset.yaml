@@ -120,6 +120,9 @@ spec:
             {{- if eq .Values.architecture "cluster" }}
             - {name: files, mountPath: /etc/darter/pods, subPath: pods, readOnly: true}
             {{- end }}
+            {{- if .Values.config }}
+            - {name: darter-config, mountPath: /etc/darter/config/server.conf, subPath: server.conf, readOnly: true}
+            {{- end }}
             {{- include "darter.mounts" . | nindent 12 }}
             {{- if (.Values.acl).existingSecret }}
             - {name: acl, mountPath: /acl, readOnly: true}
@@ -132,6 +135,9 @@ spec:
         {{- end }}
       volumes:
         - {name: files, configMap: {name: {{ $name }}, defaultMode: 0555}}
+        {{- if .Values.config }}
+        - {name: darter-config, secret: {secretName: {{ $name }}-config}}
+        {{- end }}
         - {name: run, emptyDir: {medium: Memory}}
         {{- if and (.Values.tier).enabled .Values.tier.storageClass }}
         - name: tier
