@@ -72,7 +72,7 @@ tier:
 backup:
   # In the format of cron, such as "0 3 * * *".
   schedule: ""
-  # The PersistentVolumeClaim for the backups. It is yours, so that it outlasts the release.
+  # The PersistentVolumeClaim for the backups. It is yours, so that it outlasts the release. They go to its directory NAMESPACE.NAME.
   existingClaim: ""
   # s3://BUCKET/PREFIX, instead of a claim.
   url: ""
@@ -82,7 +82,7 @@ backup:
 restore:
   existingClaim: ""
   url: ""
-  # The directory of one backup there. By default the newest is used.
+  # The directory there of another release, such as shop.darter, or of one backup. By default the release's own newest is used.
   path: ""
   # Also restores if clients have written keys already.
   replace: false

@@ -25,6 +25,9 @@ template:
           {{- if $job.followsRestore }}
           - {name: FOLLOWS_RESTORE, value: "yes"}
           {{- end }}
+          {{- if $job.searches }}
+          - {name: SEARCHES, value: "yes"}
+          {{- end }}
           {{- with $s3.endpoint }}
           - {name: AWS_ENDPOINT_URL_S3, value: {{ quote . }}}
           {{- end }}

@@ -1,7 +1,9 @@
+{{- /* Releases may share a claim or URL, so each has a directory of its own there. */}}
+{{- $own := print "$(NAMESPACE)." (include "darter.name" .) }}
 {{- with .Values.backup }}
 {{- if .schedule }}
 {{- $_ := required "backup.schedule needs backup.existingClaim or backup.url" (or .url .existingClaim) }}
-{{- $args := list "backup" (.url | default "/backups") "--keep" (.keep | default 7 | int | toString) (ternary "--cluster" "" (eq $.Values.architecture "cluster")) "--from" }}
+{{- $args := list "backup" (print (.url | default "/backups" | trimSuffix "/") "/" $own) "--keep" (.keep | default 7 | int | toString) (ternary "--cluster" "" (eq $.Values.architecture "cluster")) "--from" }}
 {{- $restores := and $.Release.IsInstall (or ($.Values.restore).url ($.Values.restore).existingClaim) }}
 apiVersion: batch/v1
 kind: CronJob
@@ -19,8 +21,8 @@ spec:
 {{- end }}
 {{- with .Values.restore }}
 {{- if or .url .existingClaim }}
-{{- $args := list "restore" (print (.url | default "/backups") "/" (.path | default "")) (ternary "--replace" "" (.replace | default false)) "--server" }}
+{{- $args := list "restore" (print (.url | default "/backups" | trimSuffix "/") "/" (.path | default $own)) (ternary "--replace" "" (.replace | default false)) "--server" }}
 ---
-{{ include "darter.hook" (dict "root" $ "name" "restore" "script" "copy" "args" (compact $args) "claim" .existingClaim "url" .url "hooks" "post-install" "weight" 1 "retries" 0) }}
+{{ include "darter.hook" (dict "root" $ "name" "restore" "script" "copy" "args" (compact $args) "claim" .existingClaim "url" .url "searches" (not .path) "hooks" "post-install" "weight" 1 "retries" 0) }}
 {{- end }}
 {{- end }}
