@@ -14,6 +14,20 @@ protect() {
     done
 }
 
+# Redis's packages list these units below /lib or /usr/lib, depending on the distribution. dpkg takes the two paths for different files, so
+# it would delete the new package's units together with the old package. Therefore dpkg does not own Darter's.
+install_units() {
+    install -D -m 644 -t /lib/systemd/system /usr/share/darter/units/*.service
+}
+
+# dpkg may have unpacked Redis's units over them already.
+remove_units() {
+    for name in redis-server redis-server@ redis-sentinel redis-sentinel@; do
+        file=/lib/systemd/system/$name.service
+        if grep -qs '^Description=Darter as ' "$file"; then rm "$file"; fi
+    done
+}
+
 # process_field PID NUMBER: a field of /proc/PID/stat. The second one, the name, may have spaces.
 process_field() {
     sed 's/.*) //' "/proc/$1/stat" | cut -d ' ' -f "$(($2 - 2))"
@@ -57,6 +71,7 @@ preinst() {
 postinst() {
     # After an aborted removal the files need their protection again.
     protect --add
+    install_units
     if [ ! -e /etc/redis/redis.conf ] && [ ! -e /etc/redis/sentinel.conf ]; then
         if [ -z "${2:-}" ] && command -v systemctl >/dev/null; then systemctl enable redis-server.service; fi
         create_file redis.conf /etc/redis/redis.conf redis 640
@@ -90,6 +105,7 @@ prerm() {
 postrm() {
     case $1 in
         abort-install) protect --remove ;;
+        remove) remove_units ;;
         purge)
             disable_unless_known redis-server redis
             disable_unless_known redis-sentinel sentinel
