@@ -13,7 +13,7 @@ jobs:
     # Darter is compiled three times, and each time takes 20 minutes or more on two processors.
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: packages/release "$GITHUB_REF_NAME"
