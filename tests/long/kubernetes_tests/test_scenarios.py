@@ -96,6 +96,9 @@ class Single(Installed, Deletions):
     def test_maxmemory_follows_the_limit(self) -> None:
         self.assertIn(f"maxmemory:{(1 << 30) * 37 // 100}\r", self.release.ask("darter-0", "INFO", "memory"))
 
+    def test_files_are_closed_to_other_users(self) -> None:
+        self.assertEqual(self.release.kubectl("exec", "darter-0", "--", "find", "/data", "/run/darter", "-type", "f", "-perm", "/o=r"), "")
+
     def test_an_upgrade_does_not_lower_maxmemory_below_the_data(self) -> None:
         self.release.ask("darter-0", "SETRANGE", "large", 40 << 20, "x")
         self.addCleanup(self.release.ask, "darter-0", "DEL", "large")

@@ -182,6 +182,32 @@ class Others(unittest.TestCase):
                     release.shell(f"helm upgrade darter packages/chart --reuse-values --set image.tag=latest --wait --timeout {PATIENCE}s")
                 self.assertNotIn("darter_version:0.", release.ask("darter-0", "INFO", "server"))
 
+    def test_releases_that_share_a_claim_keep_their_backups(self) -> None:
+        with Namespace("shared-claim") as namespace, namespace.keeping_logs():
+            claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": CLAIM}
+            namespace.kubectl("create", "-f", "-", input=json.dumps(claim))
+
+            def back_up(name: str) -> None:
+                namespace.shell(f"""
+                    helm install {name} packages/chart --wait --set backup.existingClaim=backups,backup.keep=1,backup.schedule=@yearly
+                    kubectl exec {name}-darter-0 -- redis-cli set owner {name}
+                    kubectl create job {name} --from cronjob/{name}-darter-backup
+                    kubectl wait job/{name} --for condition=Complete --timeout {PATIENCE}s
+                    helm uninstall {name} --wait
+                    kubectl delete pvc data-{name}-darter-0""")
+
+            def restored(name: str, path: str = "") -> str:
+                namespace.shell(f"helm install {name} packages/chart --wait --set restore.existingClaim=backups,restore.path={path}")
+                return namespace.kubectl("exec", f"{name}-darter-0", "--", "redis-cli", "get", "owner").strip()
+
+            back_up("one")
+            self.assertEqual(restored("copy"), "one")
+            back_up("two")
+            self.assertEqual(restored("one"), "one")
+            self.assertEqual(restored("chosen", "shared-claim.two-darter"), "two")
+            self.assertRaises(AssertionError, restored, "unsure")
+            self.assertIn("./shared-claim.two-darter", namespace.kubectl("logs", "job/unsure-darter-restore"))
+
     def test_a_public_certificate_users_and_a_second_password(self) -> None:
         with Namespace("public") as namespace, namespace.keeping_logs():
             replies = namespace.shell("""
