@@ -21,7 +21,8 @@ spec:
 {{- end }}
 {{- with .Values.restore }}
 {{- if or .url .existingClaim }}
-{{- $args := list "restore" (print (.url | default "/backups" | trimSuffix "/") "/" (.path | default $own)) (ternary "--replace" "" (.replace | default false)) "--server" }}
+{{- /* A bucket knows no directory named by a dot. */}}
+{{- $args := list "restore" (print (.url | default "/backups" | trimSuffix "/") (print "/" (.path | default $own) | clean)) (ternary "--replace" "" (.replace | default false)) "--server" }}
 ---
 {{ include "darter.hook" (dict "root" $ "name" "restore" "script" "copy" "args" (compact $args) "claim" .existingClaim "url" .url "searches" (not .path) "hooks" "post-install" "weight" 1 "retries" 0) }}
 {{- end }}
