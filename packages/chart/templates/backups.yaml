@@ -3,7 +3,7 @@
 {{- with .Values.backup }}
 {{- if .schedule }}
 {{- $_ := required "backup.schedule needs backup.existingClaim or backup.url" (or .url .existingClaim) }}
-{{- $args := list "backup" (print (.url | default "/backups" | trimSuffix "/") "/" $own) "--keep" (.keep | default 7 | int | toString) (ternary "--cluster" "" (eq $.Values.architecture "cluster")) "--from" }}
+{{- $args := list "backup" (print (.url | default "/backups" | trimSuffix "/") "/" $own) "--source-name" $own "--keep" (.keep | default 7 | int | toString) (ternary "--cluster" "" (eq $.Values.architecture "cluster")) "--from" }}
 {{- $restores := and $.Release.IsInstall (or ($.Values.restore).url ($.Values.restore).existingClaim) }}
 apiVersion: batch/v1
 kind: CronJob
