@@ -72,7 +72,7 @@ tier:
 backup:
   # In the format of cron, such as "0 3 * * *".
   schedule: ""
-  # The PersistentVolumeClaim for the backups. It is yours, so that it outlasts the release.
+  # The PersistentVolumeClaim for the backups. It is yours, so that it outlasts the release. They go to its directory NAMESPACE.NAME.
   existingClaim: ""
   # s3://BUCKET/PREFIX, instead of a claim.
   url: ""
@@ -82,7 +82,7 @@ backup:
 restore:
   existingClaim: ""
   url: ""
-  # The directory of one backup there. By default the newest is used.
+  # The directory there of another release, such as shop.darter, or of one backup. By default the release's own newest is used.
   path: ""
   # Also restores if clients have written keys already.
   replace: false
@@ -100,20 +100,33 @@ s3:
 serviceMonitor: {enabled: false, interval: 30s, labels: {}}
 prometheusRule: {enabled: false, labels: {}}
 
-# Admits only the release's own pods to the cluster bus. The lists are the peers that reach the ports for clients and for HTTP, as in `from`
-# of a NetworkPolicy. An empty list stands for all pods of the namespace.
-networkPolicy: {enabled: false, clients: [], monitoring: []}
+# The cluster bus and the ports for HTTP have no login, so only the release's own pods reach them. The lists add peers, as in `from` of a
+# NetworkPolicy.
+networkPolicy:
+  # false leaves all ports open.
+  create: true
+  # true also closes the ports for clients to all but `clients`. An empty `clients` or `monitoring` then means all pods of the namespace.
+  enabled: false
+  clients: []
+  # For the ports 9121 and 9122. If this is empty, `serviceMonitor` admits the pods of the operator's Prometheus in any namespace.
+  monitoring: []
+  # Cluster nodes outside the release.
+  bus: []
 
-# The server starts a core for each processor that it may use, so set a CPU limit on large machines.
+# The server starts a core for each processor that it may use. Without a CPU limit or `maxmemory`, it takes at most one for each 128Mi.
 resources:
   requests: {cpu: 100m}
   limits: {memory: 1Gi}
 
-# A share of the memory limit, or a size such as 500mb. The limit must be at least 1.25 times this, 32Mi, and 4Mi for each core.
-maxmemory: 75%
-# Further lines of redis.conf for the servers.
+# By default the largest share of the memory limit that leaves room for snapshots, replicas and clients, as in docs/sizing.md.
+# Your own value is a share such as 50%, or a size such as 500mb. Set one if `config` changes a budget or `cores`.
+maxmemory: ""
+# Further lines of redis.conf for the servers. The chart keeps them in a Secret.
 config: ""
 
+# Admission policies that let a rolling restart take down a pod only while all others are available. They belong to no namespace, so
+# creating them needs rights for the whole cluster: see "Rollouts" in docs/reference/kubernetes.md.
+rolloutPolicy: {create: true}
 # Pause between two pods of a rolling restart, in which the other servers notice that the first is back.
 minReadySeconds: 10
 # Half of it is for the failover of a primary, the rest for writing files.

@@ -1,5 +1,36 @@
 # Generated from packages/chart. Needs a Secret named darter with the key password: see docs/reference/kubernetes.md.
 ---
+# Source: darter/templates/network-policy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: darter
+  labels:
+    app.kubernetes.io/name: darter
+    app.kubernetes.io/instance: "darter"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: darter
+      app.kubernetes.io/instance: "darter"
+      app.kubernetes.io/component: server
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: darter
+              app.kubernetes.io/instance: "darter"
+    # The ranges are for ports of `config` and of further containers. Some network plugins know no ranges.
+    - ports:
+        - {port: 6379}
+        - {port: 6380}
+        - {port: 26379}
+        - {port: 1, endPort: 9120}
+        - {port: 9123, endPort: 16378}
+        - {port: 16380, endPort: 65535}
+
+---
 # Source: darter/templates/disruption-budget.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -32,10 +63,11 @@ data:
     dir /data
     save ""
     appendonly yes
-    maxmemory 75%
+    maxmemory 25%
     shutdown-timeout 20
     shutdown-on-sigterm failover
     repl-diskless-sync-delay 0
+    client-output-buffer-limit replica 128mb 32mb 60
     cluster-enabled yes
     cluster-node-timeout 5000
     cluster-allow-replica-migration no
@@ -121,6 +153,10 @@ data:
     # Writes the lines that a ConfigMap can't hold, and starts the server beside the scripts that look after it.
     source /etc/darter/functions
     set -e
+    # The files have the data, and those of a Sentinel the password. The group keeps its rights, as a pod may get another user in the same fsGroup.
+    umask 007
+    find /data -ignore_readdir_race -name lost+found -prune -o ! -type l -user "$EUID" -perm /o=rwx -exec chmod o= {} + ||
+        echo "Some files in /data stay open to other users" >&2
     read_secret second second-password
     [ ! -d /auth ] || [ -n "$password" ] || fail "The Secret's key password is missing or empty"
     [ ! -d /tls ] || [ -e /tls/ca.crt ] || [ "$ARCHITECTURE${NEEDS_CERTIFICATE:-}" = single ] ||
@@ -139,8 +175,10 @@ data:
         [ ! -e /tls/ca.crt ] || printf '%s\n' "tls-ca-cert-file /tls/ca.crt" "tls-replication yes"
     }
     {
-        access /acl/users.acl /etc/darter/server.conf
+        access /acl/users.acl /etc/darter/config/server.conf
         [ -z "$password" ] || echo "masterauth $word"
+        # The buffers of more cores would not fit beside maxmemory.
+        [ -z "${MAX_CORES:-}" ] || (($(nproc) <= MAX_CORES)) || echo "cores $MAX_CORES"
         [ ! -d /acl ] || echo "include /acl/users.acl"
     } >/run/darter/server.conf
     [ "$ARCHITECTURE" != sentinel ] || {
@@ -168,7 +206,7 @@ data:
     
     if [ -n "$password" ]; then
         export DARTER_PASSWORD_REQUIRED_BY=auth.enabled
-        if grep -Eiq '^\s*(requirepass|masterauth|primaryauth)\s' /etc/darter/server.conf; then
+        if grep -Eiqs '^\s*(requirepass|masterauth|primaryauth)\s' /etc/darter/config/server.conf; then
             echo "A password in config overrides that of the Secret, which Jobs and other pods use. Remove it, unless they are equal" >&2
         fi
         # The server checks only its own users. A Sentinel may answer some commands for everyone, but with all of them it reveals the password.
@@ -389,7 +427,7 @@ metadata:
 spec:
   replicas: 6
   serviceName: darter-pods
-  # After all pods have ended, the first may be a replica that is not ready without a later one.
+  # With ordered pods, a first pod that has no machine, or is a replica that waits for a later pod, would keep the others from starting.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
@@ -404,8 +442,8 @@ spec:
         app.kubernetes.io/instance: darter
         app.kubernetes.io/name: darter
       annotations:
-        darter/access: debb7f7f
-        darter/files: 158204c86394c32546fee66d42f0e7b6939cfc990f140e2bf75fb710a804d0b0
+        darter/access: 41dcc1db
+        darter/files: 6eb6b866ec50585fac5f5a081f60a7b2c63a1163917bcd977f6fe02f0ce1aeca
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -447,6 +485,7 @@ spec:
               value: darter-pods.$(NAMESPACE).svc.cluster.local
             - name: REDISCLI_AUTH
               valueFrom: {secretKeyRef: {name: "darter", key: password}}
+            - {name: MAX_CORES, value: "8"}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
@@ -500,6 +539,121 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 8Gi}}
+
+---
+# Source: darter/templates/rollout-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: darter.availability
+  labels:
+    app.kubernetes.io/name: darter
+    app.kubernetes.io/instance: "darter"
+  annotations:
+    # An API server stops watching StatefulSets with the last such policy, and later policies see nothing until it restarts.
+    helm.sh/resource-policy: keep
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}]
+    objectSelector:
+      matchLabels:
+        app.kubernetes.io/name: darter
+        app.kubernetes.io/instance: "darter"
+        app.kubernetes.io/component: server
+  matchConditions:
+    # The controller's user differs between clusters. But kubectl and the garbage collector name a propagation policy, and it does not.
+    - name: by-the-controller
+      expression: "!has(request.options.propagationPolicy)"
+    # A pod that is down may need the update to recover. One that is preempted or evicted has to leave its machine.
+    - name: of-a-working-pod
+      expression: >-
+        !has(oldObject.metadata.deletionTimestamp) && has(oldObject.status.conditions) &&
+        oldObject.status.conditions.exists(condition, condition.type == 'Ready' && condition.status == 'True') &&
+        !oldObject.status.conditions.exists(condition, condition.type == 'DisruptionTarget' && condition.status == 'True')
+  variables:
+    - name: number
+      expression: int(request.name.substring(request.name.lastIndexOf('-') + 1))
+  paramKind: {apiVersion: apps/v1, kind: StatefulSet}
+  validations:
+    - expression: >-
+        variables.number >= params.spec.replicas ||
+        params.status.?observedGeneration.orValue(0) == params.metadata.generation &&
+        params.status.?availableReplicas.orValue(0) == params.spec.replicas && params.status.replicas == params.spec.replicas
+      message: The rollout waits until all pods are available. If a pod needs the update to become ready, delete that pod
+---
+# Source: darter/templates/rollout-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: darter.terminations
+  labels:
+    app.kubernetes.io/name: darter
+    app.kubernetes.io/instance: "darter"
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}]
+    objectSelector:
+      matchLabels:
+        app.kubernetes.io/name: darter
+        app.kubernetes.io/instance: "darter"
+        app.kubernetes.io/component: server
+  matchConditions:
+    # The controller's user differs between clusters. But kubectl and the garbage collector name a propagation policy, and it does not.
+    - name: by-the-controller
+      expression: "!has(request.options.propagationPolicy)"
+    # A pod that is down may need the update to recover. One that is preempted or evicted has to leave its machine.
+    - name: of-a-working-pod
+      expression: >-
+        !has(oldObject.metadata.deletionTimestamp) && has(oldObject.status.conditions) &&
+        oldObject.status.conditions.exists(condition, condition.type == 'Ready' && condition.status == 'True') &&
+        !oldObject.status.conditions.exists(condition, condition.type == 'DisruptionTarget' && condition.status == 'True')
+  variables:
+    - name: number
+      expression: int(request.name.substring(request.name.lastIndexOf('-') + 1))
+  paramKind: {apiVersion: v1, kind: Pod}
+  validations:
+    - expression: >-
+        !has(params.metadata.deletionTimestamp) ||
+        int(params.metadata.name.substring(params.metadata.name.lastIndexOf('-') + 1)) > variables.number ||
+        !params.status.?conditions.orValue([]).exists(condition, condition.type == 'Ready' && condition.status == 'True')
+      message: The rollout waits for another pod that is ending
+---
+# Source: darter/templates/rollout-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: darter.availability
+  labels:
+    app.kubernetes.io/name: darter
+    app.kubernetes.io/instance: "darter"
+  annotations:
+    # An API server stops watching StatefulSets with the last such policy, and later policies see nothing until it restarts.
+    helm.sh/resource-policy: keep
+spec:
+  policyName: darter.availability
+  validationActions: [Deny]
+  paramRef:
+    parameterNotFoundAction: Allow
+    name: darter
+---
+# Source: darter/templates/rollout-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: darter.terminations
+  labels:
+    app.kubernetes.io/name: darter
+    app.kubernetes.io/instance: "darter"
+spec:
+  policyName: darter.terminations
+  validationActions: [Deny]
+  paramRef:
+    parameterNotFoundAction: Allow
+    selector:
+      matchLabels:
+        app.kubernetes.io/name: darter
+        app.kubernetes.io/instance: "darter"
+        app.kubernetes.io/component: server
 ---
 # Source: darter/templates/jobs.yaml
 apiVersion: batch/v1

@@ -1,5 +1,36 @@
 # Generated from packages/chart. Needs a Secret named darter with the key password: see docs/reference/kubernetes.md.
 ---
+# Source: darter/templates/network-policy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: darter
+  labels:
+    app.kubernetes.io/name: darter
+    app.kubernetes.io/instance: "darter"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: darter
+      app.kubernetes.io/instance: "darter"
+      app.kubernetes.io/component: server
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: darter
+              app.kubernetes.io/instance: "darter"
+    # The ranges are for ports of `config` and of further containers. Some network plugins know no ranges.
+    - ports:
+        - {port: 6379}
+        - {port: 6380}
+        - {port: 26379}
+        - {port: 1, endPort: 9120}
+        - {port: 9123, endPort: 16378}
+        - {port: 16380, endPort: 65535}
+
+---
 # Source: darter/templates/configmap.yaml
 apiVersion: v1
 kind: ConfigMap
@@ -15,7 +46,7 @@ data:
     dir /data
     save ""
     appendonly yes
-    maxmemory 75%
+    maxmemory 37%
     shutdown-timeout 20
   functions: |
     # Shared by the scripts of pods and Jobs. A pod's number is the end of its name. In a cluster, each SHARD_SIZE pods in a row are a primary and
@@ -98,6 +129,10 @@ data:
     # Writes the lines that a ConfigMap can't hold, and starts the server beside the scripts that look after it.
     source /etc/darter/functions
     set -e
+    # The files have the data, and those of a Sentinel the password. The group keeps its rights, as a pod may get another user in the same fsGroup.
+    umask 007
+    find /data -ignore_readdir_race -name lost+found -prune -o ! -type l -user "$EUID" -perm /o=rwx -exec chmod o= {} + ||
+        echo "Some files in /data stay open to other users" >&2
     read_secret second second-password
     [ ! -d /auth ] || [ -n "$password" ] || fail "The Secret's key password is missing or empty"
     [ ! -d /tls ] || [ -e /tls/ca.crt ] || [ "$ARCHITECTURE${NEEDS_CERTIFICATE:-}" = single ] ||
@@ -116,8 +151,10 @@ data:
         [ ! -e /tls/ca.crt ] || printf '%s\n' "tls-ca-cert-file /tls/ca.crt" "tls-replication yes"
     }
     {
-        access /acl/users.acl /etc/darter/server.conf
+        access /acl/users.acl /etc/darter/config/server.conf
         [ -z "$password" ] || echo "masterauth $word"
+        # The buffers of more cores would not fit beside maxmemory.
+        [ -z "${MAX_CORES:-}" ] || (($(nproc) <= MAX_CORES)) || echo "cores $MAX_CORES"
         [ ! -d /acl ] || echo "include /acl/users.acl"
     } >/run/darter/server.conf
     [ "$ARCHITECTURE" != sentinel ] || {
@@ -145,7 +182,7 @@ data:
     
     if [ -n "$password" ]; then
         export DARTER_PASSWORD_REQUIRED_BY=auth.enabled
-        if grep -Eiq '^\s*(requirepass|masterauth|primaryauth)\s' /etc/darter/server.conf; then
+        if grep -Eiqs '^\s*(requirepass|masterauth|primaryauth)\s' /etc/darter/config/server.conf; then
             echo "A password in config overrides that of the Secret, which Jobs and other pods use. Remove it, unless they are equal" >&2
         fi
         # The server checks only its own users. A Sentinel may answer some commands for everyone, but with all of them it reveals the password.
@@ -223,7 +260,7 @@ metadata:
 spec:
   replicas: 1
   serviceName: darter-pods
-  # After all pods have ended, the first may be a replica that is not ready without a later one.
+  # With ordered pods, a first pod that has no machine, or is a replica that waits for a later pod, would keep the others from starting.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -237,8 +274,8 @@ spec:
         app.kubernetes.io/instance: darter
         app.kubernetes.io/name: darter
       annotations:
-        darter/access: debb7f7f
-        darter/files: 9c5361182f0d8349cfdefe00b923f01a535635793eff34529315ae43eae29654
+        darter/access: 41dcc1db
+        darter/files: 44d122c64719915b5293c650b88c25c9001975442a59ffdd1f35310c3f095a48
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -279,6 +316,7 @@ spec:
               value: darter-pods.$(NAMESPACE).svc.cluster.local
             - name: REDISCLI_AUTH
               valueFrom: {secretKeyRef: {name: "darter", key: password}}
+            - {name: MAX_CORES, value: "8"}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
           command: [bash, /etc/darter/start]

@@ -30,8 +30,8 @@ app.kubernetes.io/component: server
 {{- define "darter.bytes" -}}
 {{- $decimal := dict "m" 1e-3 "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 }}
 {{- $binary := dict "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 }}
-{{- $number := regexFind "^[0-9.]+" . }}
-{{- get (merge $decimal $binary) (trimPrefix $number .) | mulf $number | ceil | int64 }}
+{{- $number := regexFind "^[0-9.]+([eE][-+]?[0-9]+)?" (toString .) }}
+{{- get (merge $decimal $binary) (trimPrefix $number (toString .)) | mulf $number | ceil | int64 }}
 {{- end }}
 
 {{/* What to type before an upgrade to a larger persistence.size. */}}
@@ -62,12 +62,12 @@ See "Larger volumes" in docs/reference/kubernetes.md
 {{- pick $data "password" "second-password" | toYaml }}
 {{- end }}
 
-{{/* Changes with the passwords and users, so that the pods restart. */}}
+{{/* Changes with the passwords, users and `config`, so that the pods restart. It is public, so scrypt makes guessing them slow. */}}
 {{- define "darter.accessDigest" -}}
-{{- $all := list .Release.Namespace .Release.Name }}
+{{- $all := list .Values.config }}
 {{- if include "darter.secret" . }}{{ $all = include "darter.passwords" . | append $all }}{{ end }}
 {{- with (.Values.acl).existingSecret }}{{ $all = lookup "v1" "Secret" $.Release.Namespace . | dig "data" dict | append $all }}{{ end }}
-{{- toJson $all | sha256sum | trunc 8 }}
+{{- derivePassword 1 "maximum" (toJson $all) (print .Release.Namespace "/" .Release.Name) "darter" | sha256sum | trunc 8 }}
 {{- end }}
 
 {{/* The volumes of all pods. Takes `root`, and `optional` for a pod that may precede the Secret. */}}

@@ -10,7 +10,7 @@ metadata:
 spec:
   replicas: {{ $pods }}
   serviceName: {{ $name }}-pods
-  # After all pods have ended, the first may be a replica that is not ready without a later one.
+  # With ordered pods, a first pod that has no machine, or is a replica that waits for a later pod, would keep the others from starting.
   podManagementPolicy: Parallel
   {{- if gt $pods 1 }}
   minReadySeconds: {{ .Values.minReadySeconds }}
@@ -56,6 +56,9 @@ spec:
             {{- with include "darter.secret" . }}
             - name: REDISCLI_AUTH
               valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}
+            {{- end }}
+            {{- if and ((.Values.resources).limits).memory (not ((.Values.resources).limits).cpu) (not .Values.maxmemory) }}
+            - {name: MAX_CORES, value: "{{ include "darter.maxCores" . }}"}
             {{- end }}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -117,6 +120,9 @@ spec:
             {{- if eq .Values.architecture "cluster" }}
             - {name: files, mountPath: /etc/darter/pods, subPath: pods, readOnly: true}
             {{- end }}
+            {{- if .Values.config }}
+            - {name: darter-config, mountPath: /etc/darter/config/server.conf, subPath: server.conf, readOnly: true}
+            {{- end }}
             {{- include "darter.mounts" . | nindent 12 }}
             {{- if (.Values.acl).existingSecret }}
             - {name: acl, mountPath: /acl, readOnly: true}
@@ -129,6 +135,9 @@ spec:
         {{- end }}
       volumes:
         - {name: files, configMap: {name: {{ $name }}, defaultMode: 0555}}
+        {{- if .Values.config }}
+        - {name: darter-config, secret: {secretName: {{ $name }}-config}}
+        {{- end }}
         - {name: run, emptyDir: {medium: Memory}}
         {{- if and (.Values.tier).enabled .Values.tier.storageClass }}
         - name: tier
