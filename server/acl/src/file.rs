@@ -234,11 +234,11 @@ mod tests {
             .set(b"", &[b"on"], NewChannels::None)
             .expect("the rule is valid");
         save(&path, &users).expect("the file can be written");
-        let again = load(&path, NewChannels::All).expect("a saved file can be loaded");
+        let again = load(&path, None, NewChannels::All).expect("a saved file can be loaded");
         std::fs::remove_file(&path).expect("the file exists");
         let lines = |users: &Users| users.iter().map(|user| user.line()).collect::<Vec<_>>();
         assert_eq!(lines(&again), lines(&users));
-        let fault = load(&path, NewChannels::All).expect_err("the file was deleted");
+        let fault = load(&path, None, NewChannels::All).expect_err("the file was deleted");
         assert!(fault.ends_with("': No such file or directory"), "{fault}");
     }
 }
