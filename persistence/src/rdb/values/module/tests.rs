@@ -159,7 +159,7 @@ fn pieces_show_the_value_from_before_later_changes() {
         items
             .by_ref()
             .take(50)
-            .for_each(|item| assert!(filter.add(&item).is_ok()))
+            .for_each(|item| assert!(filter.add(&item, usize::MAX).is_ok()))
     };
     add(&mut filter);
     let before = encoded(ValueRef::Paged(&filter));
