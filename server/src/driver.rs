@@ -39,7 +39,7 @@ use engine::shard::clock::MAX_AGE;
 use engine::time::SteadyMillis;
 use listening::{Listening, pass_on_arrivals};
 use round::Round;
-use runtime::clock::{Instant, steady_now, unix_now};
+use runtime::clock::{Instant, steady_at, steady_now, unix_now};
 use runtime::event_loop::{CoreTask, Next};
 use runtime::lending::Peers;
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port, Visible};
@@ -493,7 +493,12 @@ impl CoreTask for Driver {
 
     fn tick(&mut self, ops: &mut NetOps, now: Instant, peers: &Peers<Self>) -> Next {
         self.begin(ops);
-        let context = &self.core.context;
+        let context = &mut self.core.context;
+        context.clock.heard_until = if ops.heard_until() < now {
+            steady_at(ops.heard_until()).min(context.steady)
+        } else {
+            context.steady
+        };
         if !self.arrivals.is_empty() || context.process.tls.arrivals.has_any(context.me()) {
             self.accept_arrivals(ops);
         }

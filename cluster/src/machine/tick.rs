@@ -65,6 +65,9 @@ impl Machine {
             let asked = &mut self.table[key].contact.asked;
             *asked = asked.map(|asked| SteadyMillis((asked.0 + pause).min(now.0)));
         }
+        for handshake in &mut self.handshakes.all {
+            handshake.since = SteadyMillis((handshake.since.0 + pause).min(now.0));
+        }
     }
 
     /// Connects to a node, sends a PING if it is time, and suspects it if it does not answer.

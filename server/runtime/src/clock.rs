@@ -140,6 +140,11 @@ pub fn timeout_start() -> SteadyMillis {
     SteadyMillis(DAY + uptime().as_nanos().div_ceil(1_000_000) as i64)
 }
 
+/// A reading of the real monotonic clock on the scale of [`steady_now`].
+pub fn steady_at(time: Instant) -> SteadyMillis {
+    SteadyMillis(DAY + (time - start()).as_millis() as i64)
+}
+
 /// Monotonic time in milliseconds, the same for all threads.
 #[inline]
 pub fn steady_now() -> SteadyMillis {

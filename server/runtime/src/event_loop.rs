@@ -475,6 +475,7 @@ impl<T: CoreTask> EventLoop<'_, T> {
                 0
             };
             let now = Instant::now();
+            self.net.note_end_of_turn(now);
             let before = std::mem::replace(&mut self.now, now);
             if now >= next_release {
                 self.net.release_unused();

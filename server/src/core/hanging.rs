@@ -28,6 +28,8 @@ const PERIOD: i64 = 100;
 struct Turn {
     /// Time of the last turn.
     last: AtomicI64,
+    /// Time up to which the core had heard its peers in that turn.
+    heard_until: AtomicI64,
     /// True if another core has reported that this one hangs.
     is_reported: AtomicBool,
     is_parked: AtomicBool,
@@ -75,6 +77,12 @@ impl Turns {
         let was_reported = turn.is_reported.load(Ordering::Relaxed)
             && turn.is_reported.swap(false, Ordering::Relaxed);
         was_reported.then_some(SteadyMillis(before))
+    }
+
+    /// The time up to which `core` has heard its peers.
+    pub(crate) fn heard_until(&self, core: ShardId) -> SteadyMillis {
+        // A core that reads this time must see what the peers had said by then.
+        SteadyMillis(self.cores[core.index()].heard_until.load(Ordering::Acquire))
     }
 
     /// True if an active core has missed its periodic turn, as it does during a slow command.
@@ -148,6 +156,8 @@ impl ServerCore {
     pub(super) fn watch_cores(&mut self) {
         let context = &mut self.context;
         let me = context.me();
+        let heard_until = &context.process.turns.cores[me.index()].heard_until;
+        heard_until.store(context.clock.heard_until.0, Ordering::Release);
         if let Some(last) = context.process.turns.note(me, context.steady) {
             // The time of this tick is that of its start, and the tick itself may have taken long.
             let seconds = (steady_now().0 - last.0) as f64 / 1000.0;

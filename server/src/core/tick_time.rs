@@ -2,7 +2,7 @@
 
 use super::context::CoreContext;
 use engine::order::Stamp;
-use engine::time::UnixMillis;
+use engine::time::{SteadyMillis, UnixMillis};
 use runtime::clock::Instant;
 use std::time::Duration;
 
@@ -15,6 +15,8 @@ const LONGEST_SHARE: Duration = Duration::from_millis(5);
 pub(crate) struct TickTime {
     /// Latest wall-clock time so far. An earlier time means that the clock was set back.
     pub(super) latest: UnixMillis,
+    /// The time at which this core judges limits of silence, see [`runtime::net::NetOps::heard_until`].
+    pub(crate) heard_until: SteadyMillis,
     /// Logical time, which orders this tick's commands among those of all cores.
     pub(crate) logical: Stamp,
     /// The start of this tick, on the meter's clock.
@@ -32,6 +34,7 @@ impl Default for TickTime {
     fn default() -> Self {
         TickTime {
             latest: UnixMillis(0),
+            heard_until: SteadyMillis(0),
             logical: Stamp(0),
             tick_began: None,
             last_ticks: [0; 2],
@@ -42,6 +45,11 @@ impl Default for TickTime {
 }
 
 impl CoreContext {
+    /// The last milliseconds before this tick that don't count as silence, as their input may still be unread.
+    pub(crate) fn input_lag(&self) -> i64 {
+        self.steady.0 - self.clock.heard_until.0
+    }
+
     /// Time for a job in the background, if that is more than the job's usual slice. The ticks of a saturated core take many
     /// milliseconds, so a fixed slice in each would starve the job. One slow command does not count.
     pub(crate) fn share_of_tick(&self) -> Duration {

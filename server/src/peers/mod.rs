@@ -21,9 +21,9 @@ pub(crate) struct SharedLinks {
 /// Gives up addresses that do not answer.
 pub(crate) const MODULE: Module = Module {
     periodic: |core| {
-        let now = core.context.steady;
+        let heard_until = core.context.clock.heard_until;
         let close = |conn| core.context.act(Output::Close(conn));
-        core.peers.table.skip_slow_addresses(now, close);
+        core.peers.table.skip_slow_addresses(heard_until, close);
     },
     ..Module::IDLE
 };

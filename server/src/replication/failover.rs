@@ -90,9 +90,10 @@ pub(crate) fn check_failover(core: &mut ServerCore) {
     if !failover.is_under_way() {
         return;
     }
+    let heard_until = super::primary::heartbeat::replicas_heard_until(&core.context);
     let primary = state.primary();
     let all = state.history().offset();
-    let step = failover.look(&primary, all, core.context.steady);
+    let step = failover.look(&primary, all, heard_until);
     drop((primary, failover));
     match step {
         Step::Stay => {}

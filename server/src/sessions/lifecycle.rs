@@ -150,7 +150,8 @@ impl CoreSessions {
             context.act(Output::ResumeReceive(conn));
         }
         let limit = Duration::from_secs(context.settings.network.timeout.into());
-        if !limit.is_zero() && context.steady.since(self.longest_silence_since) > limit {
+        let longest_silence = context.clock.heard_until.since(self.longest_silence_since);
+        if !limit.is_zero() && longest_silence > limit {
             self.close_silent_clients(context, limit);
         }
     }
@@ -166,7 +167,7 @@ impl CoreSessions {
             self.longest_silence_since = self
                 .longest_silence_since
                 .min(connection.socket.last_active);
-            if connection.idle(context.steady) > limit {
+            if connection.idle(context.clock.heard_until) > limit {
                 tracing::debug!(client = connection.id, peer = %connection.socket.peer, "Closing idle client: {}", connection.identity().logged());
                 // Redis would have run the commands that wait here until their client reads.
                 timed_out.push(if connection.has_to_read() {

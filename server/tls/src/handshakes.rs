@@ -22,7 +22,8 @@ use engine::order::ShardId;
 use parking_lot::Mutex;
 use runtime::clock::Instant;
 use runtime::net::{
-    ConnId, Detachment, EventFd, Net, NetConfig, NetDriver, NetEvent, NetOps, Stream, Wait,
+    ConnId, Detachment, EventFd, HEARING_PERIOD, Net, NetConfig, NetDriver, NetEvent, NetOps,
+    Stream, Wait,
 };
 use runtime::processors;
 use runtime::threads::Threads;
@@ -207,8 +208,8 @@ impl Thread {
             self.pass_on(net.ops());
             self.end_oldest(net.ops());
             self.threads.allocations.note_thread();
-            let deadline = self.deadlines.first().map(|(at, _)| *at);
-            net.turn(Wait::Until(deadline), &mut |ops, event| {
+            let wake = (!self.all.is_empty()).then(|| Instant::now() + HEARING_PERIOD);
+            net.turn(Wait::Until(wake), &mut |ops, event| {
                 self.on_event(ops, event)
             })?;
         }
@@ -342,7 +343,7 @@ impl Thread {
         let room = room.load(Relaxed).div_ceil(threads.len());
         while let Some(&(deadline, conn)) = self.deadlines.first() {
             let why = match () {
-                () if deadline <= Instant::now() => {
+                () if deadline <= ops.heard_until() => {
                     "the TLS handshake has not ended within 10 seconds"
                 }
                 () if self.all.len() > room => {

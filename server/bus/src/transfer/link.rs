@@ -166,15 +166,21 @@ impl Link {
     fn await_replies(&mut self, window: usize) -> io::Result<()> {
         let (began, timeout) = (Instant::now(), u64::from(self.settings.replication.timeout));
         while self.unanswered > window {
-            if self.is_stopped.load(Ordering::Relaxed) || began.elapsed().as_secs() > timeout {
+            if self.is_stopped.load(Ordering::Relaxed) {
                 return Err(ErrorKind::TimedOut.into());
             }
+            // Read before the socket, so that replies which have arrived during a pause of this process count.
+            let is_late = began.elapsed().as_secs() > timeout;
             match self.peer.as_mut().ok_or(ErrorKind::NotConnected)?.reply() {
                 Ok(Value::Error(why)) => {
                     return Err(io::Error::other(String::from_utf8_lossy(&why)));
                 }
                 Ok(_) => self.unanswered -= 1,
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    if is_late {
+                        return Err(ErrorKind::TimedOut.into());
+                    }
+                }
                 Err(error) => return Err(error),
             }
         }

@@ -52,6 +52,8 @@ pub(super) struct Poll {
     has_nanoseconds: bool,
     /// None unless files are read.
     aio: Option<Aio>,
+    /// True if the last turn was interrupted, or lacked room for events or input.
+    pub(super) has_left_work: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -155,6 +157,7 @@ impl Poll {
             registrations: 0,
             has_nanoseconds: true,
             aio: None,
+            has_left_work: false,
         })
     }
 
@@ -238,7 +241,14 @@ impl Poll {
             Timeout::Bounded(_, span) => Some(span),
             Timeout::Endless => None,
         };
-        for at in 0..self.wait(timeout)? {
+        let count = match self.wait(timeout) {
+            Ok(count) => Some(count),
+            // A signal ends the wait like a timeout. After SIGSTOP it hides all that has arrived meanwhile.
+            Err(error) if error.kind() == std::io::ErrorKind::Interrupted => None,
+            Err(error) => return Err(error),
+        };
+        self.has_left_work = count.is_none_or(|count| count == EVENTS);
+        for at in 0..count.unwrap_or(0) {
             let event = self.events[at];
             let flags = EventFlags::from_bits_retain(event.events);
             match Source::from_bits(event.u64) {
@@ -473,6 +483,7 @@ impl Poll {
             }
             self.list_if_readable(index);
         }
+        self.has_left_work |= first_unserved.is_some();
         self.ready.rotate_left(first_unserved.unwrap_or(0));
         self.spare = ready;
     }
@@ -523,16 +534,9 @@ impl Poll {
     }
 }
 
-/// Number of events from the result of the call. A signal ends the wait like a timeout.
+/// Number of events from the result of the call.
 fn counted(count: libc::c_int) -> std::io::Result<usize> {
-    if let Ok(count) = usize::try_from(count) {
-        return Ok(count);
-    }
-    let error = std::io::Error::last_os_error();
-    match error.raw_os_error() {
-        Some(libc::EINTR) => Ok(0),
-        _ => Err(error),
-    }
+    usize::try_from(count).map_err(|_| std::io::Error::last_os_error())
 }
 
 /// True if the kernel lacks the system call or a seccomp filter denies it.

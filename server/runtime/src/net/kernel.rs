@@ -184,6 +184,17 @@ impl Kernel {
         }
     }
 
+    /// True if the last call of [`Kernel::enter`] may have left sockets with input or room unreported.
+    #[inline]
+    pub(super) fn has_left_work(&mut self) -> bool {
+        match self {
+            Kernel::Ring(ring) => ring.has_left_work(),
+            Kernel::Poll(poll) => poll.has_left_work,
+            #[cfg(feature = "simulation")]
+            Kernel::Simulated(_) => false,
+        }
+    }
+
     /// Appends all completions to `into`.
     #[inline]
     pub(super) fn reap(&mut self, into: &mut Vec<Completion>) {

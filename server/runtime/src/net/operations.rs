@@ -2,6 +2,7 @@
 
 use super::connection::{Connection, Stage};
 use super::eventfd::Counter;
+use super::hearing::Hearing;
 use super::kernel::{Kernel, Operation, Span};
 use super::listener::{self, Accepting, Listener};
 use super::outbox::Parcel;
@@ -34,6 +35,7 @@ pub struct NetOps {
     /// Connection of the current `Received` event, if all its later bytes are still in its socket.
     pub(super) readable: Option<ConnId>,
     pub(super) floods: super::direct::Floods,
+    pub(super) hearing: Hearing,
     /// Descriptor that other threads write to in order to wake this core.
     eventfd: Option<EventFd>,
     keepalive: Option<Duration>,
@@ -102,6 +104,7 @@ impl NetOps {
             in_haste: false,
             readable: None,
             floods: Default::default(),
+            hearing: Hearing::new(Instant::now()),
             eventfd: None,
             keepalive,
         }
@@ -323,6 +326,13 @@ impl NetOps {
     /// Number of connections not yet reported as closed.
     pub fn connections(&self) -> usize {
         self.conns.len()
+    }
+
+    /// The time at which limits of silence are judged: what the peers have sent before it has been reported, and they have had
+    /// time to answer. Usually it is the end of the last turn.
+    #[inline]
+    pub fn heard_until(&self) -> Instant {
+        self.hearing.heard_until()
     }
 
     /// Traffic since the start.

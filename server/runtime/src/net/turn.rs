@@ -3,6 +3,7 @@
 use super::buffers::Buffers;
 use super::connection::{Connection, Stage};
 use super::epoll::Poll;
+use super::hearing::Hearing;
 use super::kernel::{Completion, Kernel, Timeout};
 use super::listener;
 use super::outbox::Progress;
@@ -14,6 +15,12 @@ use super::{CloseReason, ConnId, ListenerId, ListenerKind, NetEvent, NetOps, Pee
 use crate::clock::Instant;
 use std::os::fd::{FromRawFd, OwnedFd};
 use std::time::Duration;
+
+/// Since Linux 6.13 one call of io_uring completes only about this many waiting operations, however many are ready.
+const OPERATIONS_PER_CALL: usize = 20;
+
+/// Number of completions from which a turn asks io_uring for no more. A turn of epoll takes as many events.
+const MAX_COMPLETIONS: usize = 512;
 
 /// Settings of a core's sockets. The defaults suit a server of small requests.
 #[derive(Clone, Debug)]
@@ -75,6 +82,8 @@ pub struct Net {
     completions: Vec<Completion>,
     /// Slots of the connections whose send completed in this turn.
     answered: Vec<u32>,
+    /// True if this turn may have left a socket waiting.
+    has_left_work: bool,
     warn: fn(&str),
 }
 
@@ -99,6 +108,7 @@ impl Net {
             buffers,
             completions: Vec::new(),
             answered: Vec::new(),
+            has_left_work: false,
             warn: config.warn,
         })
     }
@@ -131,7 +141,21 @@ impl Net {
     /// The ring has become unusable.
     pub fn turn(&mut self, wait: Wait, on: &mut Listener<'_>) -> std::io::Result<usize> {
         self.collect(wait)?;
-        Ok(self.report(on))
+        let happened = self.report(on);
+        self.note_end_of_turn(Instant::now());
+        Ok(happened)
+    }
+
+    /// Advances [`NetOps::heard_until`] after the events of a turn.
+    #[inline]
+    pub(crate) fn note_end_of_turn(&mut self, now: Instant) {
+        let NetOps { hearing, conns, .. } = &mut self.ops;
+        if crate::clock::is_simulated() {
+            // A simulated turn serves all sockets, and a test that moves the clock means that the peers were silent.
+            *hearing = Hearing::new(now);
+        } else {
+            hearing.note_turn(now, !self.has_left_work, conns.len());
+        }
     }
 
     /// The first half of a turn: submits, waits, and takes the completions.
@@ -146,6 +170,28 @@ impl Net {
         };
         self.ops.kernel.enter(timeout, &mut self.buffers)?;
         self.ops.kernel.reap(&mut self.completions);
+        self.has_left_work = self.ops.kernel.has_left_work();
+        if self.has_left_work && !self.ops.is_on_epoll() {
+            self.collect_rest_of_ring()?;
+        }
+        Ok(())
+    }
+
+    /// Repeats the call of io_uring while its limit has left ready sockets out. Each of them would wait for further ticks otherwise.
+    fn collect_rest_of_ring(&mut self) -> std::io::Result<()> {
+        let mut last_call = 0;
+        while self.has_left_work && self.completions.len() < MAX_COMPLETIONS {
+            // Operations are counted, as a peer that sends without pause would make the turn take all that it has.
+            let operations =
+                self.completions[last_call..].chunk_by(|one, next| one.token == next.token);
+            if operations.count() < OPERATIONS_PER_CALL {
+                break;
+            }
+            last_call = self.completions.len();
+            self.ops.kernel.enter(Timeout::Zero, &mut self.buffers)?;
+            self.ops.kernel.reap(&mut self.completions);
+            self.has_left_work = self.ops.kernel.has_left_work();
+        }
         Ok(())
     }
 
@@ -323,6 +369,7 @@ impl Net {
             }
             error => match -error {
                 libc::ENOBUFS => {
+                    self.has_left_work = true;
                     if !self.buffers.grow_for(self.ops.conns.len())
                         && let Some(connection) = self.ops.conns.get_mut(conn)
                     {

@@ -147,6 +147,13 @@ impl Ring {
         self.ring.submission().cq_overflow()
     }
 
+    /// True if the kernel has operations to complete, or to take, in the next call.
+    #[inline]
+    pub(super) fn has_left_work(&mut self) -> bool {
+        let queue = self.ring.submission();
+        queue.taskrun() || queue.cq_overflow() || !queue.is_empty()
+    }
+
     /// Appends all completions to `into`.
     pub(super) fn reap(&mut self, into: &mut Vec<Completion>) {
         into.extend(self.ring.completion().map(|entry| Completion {

@@ -6,6 +6,7 @@
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::replication::core_state::CoreReplication;
+use crate::replication::primary::heartbeat::replicas_heard_until;
 use engine::order::LogPosition;
 use engine::ordered::{OrderedMap, OrderedSet};
 use engine::time::SteadyMillis;
@@ -167,12 +168,13 @@ impl CoreReplication {
             return OrderedSet::new();
         }
         let timeout = i64::from(context.settings.replication.replicas_before_reply_timeout);
-        let (me, now) = (context.me(), context.steady);
+        let me = context.me();
+        let heard_until = replicas_heard_until(context);
         let mut state = context.process.replication.members.lock();
         let fate = |held: &Held| {
             let reign = state.reign.as_ref();
             match reign.map_or(Fate::Failed, |it| it.fate(held.reign, held.shipped)) {
-                Fate::Open if now.0 - held.since.0 >= timeout => Fate::Failed,
+                Fate::Open if heard_until.0 - held.since.0 >= timeout => Fate::Failed,
                 fate => fate,
             }
         };

@@ -373,7 +373,7 @@ pub(in crate::replication) fn run_member_tasks(core: &mut ServerCore) {
     let timeout = i64::from(context.settings.replication.replicas_before_reply_timeout);
     let refuses_writes = state
         .short_since
-        .is_some_and(|since| context.steady.0 - since.0 >= timeout);
+        .is_some_and(|since| context.clock.heard_until.0 - since.0 >= timeout);
     let is_outdated = state.ahead.has_current(context.steady);
     let shortage = match &state.membership {
         Some(_) if refuses_writes && is_outdated => Some(Shortage::Outdated),

@@ -111,7 +111,8 @@ impl CoreReplication {
 pub(crate) fn count_good_replicas(context: &CoreContext) {
     let lag = i64::from(context.settings.replication.min_replicas_max_lag);
     let state = &context.process.replication;
-    let good = state.primary().good(lag, context.steady);
+    let heard_until = super::heartbeat::replicas_heard_until(context);
+    let good = state.primary().good(lag, heard_until);
     state.set_good(good);
 }
 

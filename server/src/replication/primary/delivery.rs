@@ -54,7 +54,8 @@ pub(crate) fn has_replica_events(core: &ServerCore) -> bool {
 
 /// Sends new data to the replicas of this core. Called at the end of each tick.
 pub(crate) fn supply_replicas(core: &mut ServerCore) {
-    if let Some(peer) = core.replication.probes.overdue(core.context.steady) {
+    let heard_until = core.context.clock.heard_until;
+    if let Some(peer) = core.replication.probes.overdue(heard_until) {
         probe_event(core, peer, PeerEvent::Closed("timeout".to_owned()));
     }
     core.replication.has_full_replica = false;

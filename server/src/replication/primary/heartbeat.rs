@@ -150,10 +150,22 @@ fn keep_waiting_alive(context: &mut CoreContext) {
     }
 }
 
+/// The time at which the silence of replicas is judged. Other cores may read their sockets.
+pub(in crate::replication) fn replicas_heard_until(context: &CoreContext) -> SteadyMillis {
+    let primary = context.process.replication.primary();
+    let replicas = primary.replicas().iter();
+    replicas
+        .map(|replica| ShardId(replica.link.core))
+        .filter(|core| *core != context.me())
+        .map(|core| context.process.turns.heard_until(core))
+        .fold(context.clock.heard_until, SteadyMillis::min)
+}
+
 fn drop_silent(context: &mut CoreContext) {
     let timeout = i64::from(context.settings.replication.timeout) * 1000;
+    let heard_until = replicas_heard_until(context);
     let replication = &context.process.replication;
-    let silent = replication.primary().silent(timeout, context.steady);
+    let silent = replication.primary().silent(timeout, heard_until);
     drop_replicas(context, &silent, |name, is_online| {
         let what = if is_online {
             "streaming sync"

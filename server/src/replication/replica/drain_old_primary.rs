@@ -35,7 +35,8 @@ impl CoreReplication {
         };
         let applying = &followed.applying;
         let come = applying.sent_bytes() + applying.waiting_bytes();
-        let silent = context.steady.0 - followed.link.received_at().0.max(takeover.asked.0);
+        let silent_since = followed.link.received_at().max(takeover.asked);
+        let silent = context.clock.heard_until.0 - silent_since.0;
         context.process.replication.history().offset() + come >= takeover.up_to || silent >= TIMEOUT
     }
 }

@@ -232,7 +232,7 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
     let timeout = if is_behind {
         i64::MAX
     } else {
-        i64::from(context.settings.replication.timeout) * 1000
+        i64::from(context.settings.replication.timeout) * 1000 + context.input_lag()
     };
     let is_finishing = is_behind && followed.link.state() == LinkState::Connect;
     let is_loading = context.process.storage.loading.is_under_way()
