@@ -69,6 +69,8 @@ pub(super) enum Owner {
 pub(super) struct Context {
     /// Time of the current event.
     pub(super) now: SteadyMillis,
+    /// The last milliseconds before `now` whose input may still be unread.
+    pub(super) input_lag: i64,
     /// Actions of the current event.
     pub(super) out: Vec<Action>,
     pub(super) random: Random,
@@ -106,6 +108,11 @@ impl Context {
     /// Milliseconds since `time`.
     pub(super) fn age(&self, time: SteadyMillis) -> i64 {
         self.now.0.saturating_sub(time.0)
+    }
+
+    /// Milliseconds since `time` in which a reply would have been read.
+    pub(super) fn silence_since(&self, time: SteadyMillis) -> i64 {
+        self.age(time).saturating_sub(self.input_lag).max(0)
     }
 
     /// Adds a line to the log.

@@ -153,6 +153,11 @@ impl Sentinel {
         out.append(&mut self.cx.out);
     }
 
+    /// Sets the last milliseconds before the next events that don't count as silence, as their input may still be unread.
+    pub fn set_input_lag(&mut self, millis: i64) {
+        self.cx.input_lag = millis;
+    }
+
     /// Time at which the next [`Event::Tick`] is due.
     pub fn next_wake(&self) -> SteadyMillis {
         self.next_wake

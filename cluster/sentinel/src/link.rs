@@ -368,11 +368,13 @@ impl Link {
                 .is_some_and(|one| cx.age(one.since) > cx.periods.min_reconnect)
         };
         let (has_old_commands, has_old_channel) = (is_old(&self.commands), is_old(&self.channel));
-        let is_late = |at| cx.age(at) > down_after / 2;
+        let is_late = |at| cx.silence_since(at) > down_after / 2;
         if has_old_commands && self.unanswered.is_some_and(is_late) && is_late(self.replied) {
             self.close_commands(cx);
         }
-        if has_old_channel && cx.age(self.received_at) > cx.periods.publish.saturating_mul(3) {
+        if has_old_channel
+            && cx.silence_since(self.received_at) > cx.periods.publish.saturating_mul(3)
+        {
             self.close_channel(cx);
         }
     }
@@ -458,9 +460,9 @@ impl Link {
     /// Time without a valid reply, in milliseconds.
     pub(super) fn silence(&self, cx: &Context) -> i64 {
         match self.unanswered {
-            Some(since) => cx.age(since),
+            Some(since) => cx.silence_since(since),
             None if self.is_connected() => 0,
-            None => cx.age(self.valid),
+            None => cx.silence_since(self.valid),
         }
     }
 

@@ -61,6 +61,7 @@ impl Setup {
             .collect();
         Context {
             now,
+            input_lag: 0,
             out: Vec::new(),
             random,
             id: id[..40].to_owned(),

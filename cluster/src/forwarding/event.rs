@@ -117,6 +117,11 @@ pub trait Facts {
     /// Appends FORWARD SCRIPTS with the cached scripts that `requests` name.
     fn write_scripts(&self, requests: &[u8], out: &mut Vec<u8>);
 
+    /// The last milliseconds that don't count as silence of a link, as their input may still be unread.
+    fn input_lag(&self) -> i64 {
+        0
+    }
+
     /// The way to run a command in parts. None if there is none, or without `plain-split`.
     fn division(&self, args: &Args<'_>) -> Option<Division>;
 }

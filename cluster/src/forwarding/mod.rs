@@ -151,7 +151,7 @@ impl Forwarder {
             }
             Event::Periodic(facts) => {
                 self.check_shortcut(facts);
-                self.check_links(out);
+                self.check_links(SteadyMillis(self.now.0 - facts.input_lag()), out);
                 self.give_up_receipts(out);
                 self.feeds.touch();
                 if cfg!(debug_assertions) {

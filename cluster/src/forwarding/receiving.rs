@@ -352,7 +352,7 @@ impl Forwarder {
     }
 
     /// Ends the links that are silent or unused, and pings those that get pushes.
-    pub(super) fn check_links(&mut self, out: &mut Vec<Action>) {
+    pub(super) fn check_links(&mut self, heard_until: SteadyMillis, out: &mut Vec<Action>) {
         self.links.drop_empty_pools(self.now);
         let (mut expired, mut quiet) = (Vec::new(), Vec::new());
         for (id, link) in &mut self.links.all {
@@ -361,7 +361,7 @@ impl Forwarder {
             }
             let is_at_rest = link.gets_pushes() && !link.expects_replies() && !link.is_resuming;
             let is_former = link.owner_at.is_some_and(|at| at < self.now);
-            if let Some(why) = expiry(link, &self.settings, self.now) {
+            if let Some(why) = expiry(link, &self.settings, heard_until) {
                 expired.push((*id, why));
             } else if is_at_rest
                 && let Some(tracking) = &link.identity.tracking

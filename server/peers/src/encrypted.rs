@@ -56,7 +56,13 @@ impl Encrypted {
             return Ok(false);
         }
         let mut wire = [0; PIECE];
-        let len = self.socket.read(&mut wire)?;
+        let len = loop {
+            match self.socket.read(&mut wire) {
+                // After SIGSTOP, a read with a timeout ends like this even if bytes have arrived.
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                outcome => break outcome?,
+            }
+        };
         self.unread.set_position(0);
         self.unread.get_mut().clear();
         if let Err(error) = self.session.open(&mut wire[..len], self.unread.get_mut()) {

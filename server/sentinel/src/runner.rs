@@ -88,6 +88,11 @@ impl Runner {
         }
     }
 
+    /// Sets the last milliseconds that don't count as silence of a link, as their input may still be unread.
+    pub fn set_input_lag(&mut self, millis: i64) {
+        self.machine.set_input_lag(millis);
+    }
+
     /// Passes the next event to the state machine, and returns its actions. None if there is no event.
     pub fn step(&mut self, now: SteadyMillis) -> Option<Vec<Action>> {
         let event = self.events.pop_front()?;

@@ -43,6 +43,10 @@ impl Facts for CoreContext {
         (history.id(), history.offset())
     }
 
+    fn input_lag(&self) -> i64 {
+        CoreContext::input_lag(self)
+    }
+
     fn division(&self, args: &Args<'_>) -> Option<Division> {
         Division::of(table().resolve(args).ok()?, args).filter(|_| self.settings.plain.split)
     }

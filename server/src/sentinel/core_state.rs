@@ -53,6 +53,7 @@ impl CoreSentinel {
 
     /// Passes all events since the last tick to the state machine, and carries out its actions.
     fn run(&mut self, core: &mut ServerCore) {
+        self.runner.set_input_lag(core.context.input_lag());
         self.runner.collect_events(core.context.steady);
         while let Some(actions) = self.runner.step(core.context.steady) {
             for action in actions {

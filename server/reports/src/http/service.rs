@@ -23,7 +23,8 @@ use config::topic::http::MOST_CONNECTIONS;
 use engine::shard::eviction::Ledger;
 use runtime::clock::{Instant, steady_now};
 use runtime::net::{
-    ConnId, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Stream, Wait,
+    ConnId, HEARING_PERIOD, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr,
+    Stream, Wait,
 };
 use runtime::threads::Threads;
 use runtime::tls::Session;
@@ -169,7 +170,7 @@ impl Service {
                 self.take_answer(net.ops(), answer);
             }
             let now = Instant::now();
-            self.end_overdue(net.ops(), now);
+            self.end_overdue(net.ops());
             self.request_figures(now);
             self.advance_analysis(net.ops());
             // This thread frees reports that the cores have allocated.
@@ -182,9 +183,10 @@ impl Service {
     }
 
     fn next_wake(&self, now: Instant) -> Instant {
-        let deadlines = self.connections.iter().map(|it| it.deadline);
-        let times = deadlines.chain(self.next_readings).chain(self.report_due());
+        let next_check = (!self.connections.is_empty()).then_some(now + HEARING_PERIOD);
+        let times = next_check.into_iter().chain(self.next_readings);
         times
+            .chain(self.report_due())
             .chain(self.analysis.as_ref().and_then(Analysis::deadline))
             .fold(now + history::PERIOD, Instant::min)
     }
@@ -220,10 +222,11 @@ impl Service {
         }
     }
 
-    fn end_overdue(&mut self, ops: &mut NetOps, now: Instant) {
+    fn end_overdue(&mut self, ops: &mut NetOps) {
+        let heard_until = ops.heard_until();
         self.connections
             .retain_mut(|connection| match connection.stage {
-                _ if now < connection.deadline => true,
+                _ if heard_until < connection.deadline => true,
                 Stage::Waiting(document, _) => {
                     connection.respond(ops, &document.without_report());
                     true
