@@ -3,6 +3,7 @@
 //!
 //! A container without a CPU limit sees all processors of its machine, however little memory it has.
 
+use rustix::process::Resource;
 use std::fs;
 use std::path::Path;
 
@@ -11,6 +12,9 @@ const MOST: u64 = 1024;
 
 /// Bytes of the memory limit for each core. An idle core takes about 1 MiB, and a busy one some more for its buffers.
 const MEMORY_PER_SHARD: u64 = 32 << 20;
+
+/// Bytes of address space that the program, its libraries and its first threads take.
+const PROGRAM_BYTES: u64 = 64 << 20;
 
 /// Threads of the limit for each core. A core has up to two, the tier takes one, and one is left for files and probes.
 const THREADS_PER_SHARD: u64 = 4;
@@ -23,22 +27,32 @@ pub fn automatic_cores(processors: usize) -> u16 {
     let (cores, reason) = limits.cores(processors);
     if let Some(reason) = reason {
         tracing::info!(
-            "Using {cores} cores on {processors} processors, because of the control group's {reason} limit. `cores` sets another number"
+            "Using {cores} cores on {processors} processors, because of the {reason} limit of the control group or of `ulimit`. `cores` sets another number"
         );
     }
     cores as u16
 }
 
-/// Bytes that the process may use: the limit of its control group, or the machine's memory if that is less.
+/// Bytes that the process may use: the limit of its control group or of its address space, or the machine's memory if that is less.
 pub fn available_memory() -> u64 {
     let system = rustix::system::sysinfo();
     let machine = system.totalram as u64 * u64::from(system.mem_unit.max(1));
     machine.min(Limits::of_process().memory.unwrap_or(u64::MAX))
 }
 
+/// Bytes that `ulimit -v` and `ulimit -d` leave beside the program itself, if one of them is set.
+pub fn usable_address_space() -> Option<u64> {
+    let limit = |resource| rustix::process::getrlimit(resource).current;
+    let beside_program = limit(Resource::As).map(|bytes| bytes.saturating_sub(PROGRAM_BYTES));
+    beside_program
+        .into_iter()
+        .chain(limit(Resource::Data))
+        .min()
+}
+
 /// Number of threads that the control group and the user's limit of processes allow.
 pub fn available_threads() -> u64 {
-    let of_user = rustix::process::getrlimit(rustix::process::Resource::Nproc).current;
+    let of_user = rustix::process::getrlimit(Resource::Nproc).current;
     let limits = Limits::of_process().threads.into_iter().chain(of_user);
     limits.min().unwrap_or(u64::MAX)
 }
@@ -53,7 +67,13 @@ struct Limits {
 impl Limits {
     fn of_process() -> Limits {
         let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-        Limits::read(Path::new("/sys/fs/cgroup"), &groups)
+        let mut limits = Limits::read(Path::new("/sys/fs/cgroup"), &groups);
+        limits.memory = limits
+            .memory
+            .into_iter()
+            .chain(usable_address_space())
+            .min();
+        limits
     }
 
     /// Reads the limits below the mount point `root`. `groups` is the text of `/proc/self/cgroup`.
