@@ -80,10 +80,12 @@ impl CoreTier {
             self.oldest_read = oldest;
             context.engine.shard().look_for_large_values();
         }
+        let timeout = io_timeout(context);
         let Some(tier) = &mut context.engine.shard().tier else {
             return;
         };
         tier.set_clock(context.steady);
+        tier.policy.timeout = timeout;
         let mut longest = 0;
         if is_due {
             self.next_period = SteadyMillis(context.steady.0 + PERIOD);
@@ -162,6 +164,7 @@ impl CoreTier {
 
     /// Publishes the figures of this core, and applies those of all.
     pub(super) fn assess(&mut self, context: &mut CoreContext) {
+        let timeout = io_timeout(context);
         let (process, settings) = (&context.process, &context.settings);
         context.engine.shard().publish_growth();
         context.engine.shard().read_ledger();
@@ -189,7 +192,7 @@ impl CoreTier {
             max_memory,
             min_value: settings.tier.min_value.try_into().unwrap_or(usize::MAX),
             max_load: max_load(settings),
-            timeout: settings.tier.read_timeout.into(),
+            timeout,
             is_always: settings.tier.always,
             memory: Fill::of(used, max_memory),
             holds_writes: process.storage.tier.holds_writes(),
@@ -266,6 +269,11 @@ impl CoreTier {
             .then_some(SteadyMillis(context.steady.0 + 1))
             .or(self.rests_until)
     }
+}
+
+/// Milliseconds after which a read or write has failed. After a pause of the process, its result may only be unread.
+fn io_timeout(context: &CoreContext) -> i64 {
+    i64::from(context.settings.tier.read_timeout) + context.input_lag()
 }
 
 /// `tier-max-load` in bytes, if it sets a limit.
