@@ -152,6 +152,11 @@ fn core_spec(cores: u16, settings: &Settings) -> Result<CoreSpec, String> {
         CoreSpec::new(cores).map_err(|error| format!("Can't prepare the cores: {error}"))?;
     spec.net.keepalive = settings.network.keepalive();
     spec.net.warn = |line| tracing::warn!("{line}");
+    // A load or a shutdown would wait for that core. The journal has the acknowledged writes, as after a kill.
+    spec.on_failure = |error| {
+        tracing::warn!("The server can't go on, as {error}");
+        std::process::exit(1);
+    };
     spec.backend = match settings.threads.io_backend {
         IoBackend::Auto => Backend::Auto,
         IoBackend::IoUring => Backend::Only(NetDriver::IoUring),

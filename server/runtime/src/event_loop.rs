@@ -102,6 +102,8 @@ pub struct CoreSpec {
     pub processors: Vec<usize>,
     /// Number of empty turns before a core sleeps.
     pub spin: u32,
+    /// Called on the thread of a running core that has failed. Whoever waits for that core would wait for ever.
+    pub on_failure: fn(&CoreError),
 }
 
 impl CoreSpec {
@@ -119,6 +121,7 @@ impl CoreSpec {
             backend: Backend::Auto,
             processors: Vec::new(),
             spin: 2,
+            on_failure: |_| {},
         })
     }
 
@@ -356,6 +359,11 @@ impl CoreThread {
                 cause,
             })
         });
+        if let Err(error) = &ended
+            && self.starting.load(Ordering::Acquire) == 0
+        {
+            (self.spec.on_failure)(error);
+        }
         // The receiver is gone if the handles were dropped.
         let _ = self.news.send(News::Ended(ended));
     }

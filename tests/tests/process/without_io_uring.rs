@@ -2,7 +2,7 @@
 
 use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::filling::{bytes, say};
-use darter_tests::real::harm::{with_few_rings, without_io_uring};
+use darter_tests::real::harm::{refusing, with_few_rings, without_io_uring};
 use darter_tests::real::replicas::{assert_same, follow, info, until};
 use darter_tests::real::{Client, Reply, Scene, Server, run_to_end_by};
 
@@ -52,6 +52,34 @@ fn the_start_fails_with_the_reason_if_io_uring_is_required() {
     let (status, log) = run_to_end_by(command, &["--io-backend", "io_uring"]);
     assert!(
         status == 1 && log.contains("seccomp profile"),
+        "{status} {log}"
+    );
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_ring_that_cannot_be_entered_is_not_used() {
+    let scene = Scene::new("closed-ring");
+    let command = refusing(scene.folder(), "io_uring_enter"..="io_uring_enter", 1);
+    let server = Server::by(command, 2, &[]);
+    let api = info(&mut connect(server.address()), "server", "multiplexing_api");
+    assert_eq!(api, "epoll");
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_core_that_fails_during_the_load_ends_the_process() {
+    let scene = Scene::new("failing-core");
+    let folder = scene.path("");
+    {
+        let server = Server::with_options(1, &["--dir", &folder]);
+        let mut client = connect(server.address());
+        assert!(ask(&mut client, "SET key value").is_ok() && ask(&mut client, "SAVE").is_ok());
+    }
+    let command = refusing(scene.folder(), "epoll_pwait2"..="epoll_pwait2", 5);
+    let (status, log) = run_to_end_by(command, &["--dir", &folder, "--io-backend", "epoll"]);
+    assert!(
+        status == 1 && log.contains("failed: Input/output error"),
         "{status} {log}"
     );
 }

@@ -23,7 +23,7 @@ pub(super) struct Ring {
 
 impl Ring {
     /// # Errors
-    /// Error of `io_uring_setup`; `probe` explains it.
+    /// Error of `io_uring_setup` or `io_uring_enter`; `probe` explains it.
     pub(super) fn new(entries: u32) -> std::io::Result<Self> {
         let ring = IoUring::builder()
             .setup_single_issuer()
@@ -35,12 +35,15 @@ impl Ring {
         let mut flags = EnterFlags::GETEVENTS | EnterFlags::EXT_ARG;
         // Otherwise a sleeping core counts as waiting for a disk. Linux before 6.15 has no such flag.
         flags.set(EnterFlags::NO_IOWAIT, ring.params().is_feature_no_iowait());
-        Ok(Ring {
+        let ring = Ring {
             flags: flags.bits(),
             ring,
             overflow: VecDeque::new(),
             pushed: 0,
-        })
+        };
+        // A seccomp filter decides on each system call, so a ring that can be set up may still be useless.
+        ring.system_call(0, 0, &SubmitArgs::new())?;
+        Ok(ring)
     }
 
     /// Queues an operation for the next submission.
@@ -129,11 +132,16 @@ impl Ring {
             Timeout::Bounded(least, _) => least,
             Timeout::Endless => 1,
         };
+        self.system_call(queued, least, &args)
+    }
+
+    /// Submits `queued` operations, and waits for `least` completions.
+    fn system_call(&self, queued: u32, least: u32, args: &SubmitArgs) -> std::io::Result<()> {
         // SAFETY: `args` matches EXT_ARG. It outlives the call, as does the time it points to.
         let entered = unsafe {
             self.ring
                 .submitter()
-                .enter(queued, least, self.flags, Some(&args))
+                .enter(queued, least, self.flags, Some(args))
         };
         match entered {
             Ok(_) => Ok(()),
