@@ -16,12 +16,10 @@
 use super::kernel::Kernel;
 use super::uring::Ring;
 use io_uring::types::BufRingEntry;
-use parking_lot::Mutex;
 use rustix::mm::{Advice, MapFlags, ProtFlags};
-use std::collections::BTreeMap;
 use std::ffi::c_void;
 use std::ptr::NonNull;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 
 /// ID of the only buffer group of the ring.
 pub(super) const GROUP: u16 = 0;
@@ -29,31 +27,13 @@ pub(super) const GROUP: u16 = 0;
 /// Number of buffers up to which a ring grows however few its connections are.
 const ENOUGH_FOR_FEW: usize = 64;
 
-/// For each ring of the process, the address of its buffers and the bytes of the buffers that it has added.
-static ADDED: Mutex<BTreeMap<usize, usize>> = Mutex::new(BTreeMap::new());
+/// Sum of [`Buffers::filled`] of all threads, in bytes.
+static RESIDENT: AtomicUsize = AtomicUsize::new(0);
 
-/// Resident bytes of the receive buffers of all threads. Only the kernel knows which pages it has filled.
+/// Resident bytes of the receive buffers of all threads.
 pub fn resident_receive_buffers() -> usize {
     simulated!(|_| 0);
-    let rings = ADDED.lock().clone();
-    rings
-        .into_iter()
-        .map(|(start, len)| resident_bytes(start, len))
-        .sum()
-}
-
-fn resident_bytes(start: usize, len: usize) -> usize {
-    let page = rustix::param::page_size();
-    let mut states = vec![0u8; len.div_ceil(page)];
-    // SAFETY: `states` has a byte for each page, and the pages are not accessed. If their ring has just ended, they stay 0.
-    unsafe {
-        libc::mincore(
-            std::ptr::without_provenance_mut(start),
-            len,
-            states.as_mut_ptr(),
-        )
-    };
-    states.iter().filter(|state| *state & 1 == 1).count() * page
+    RESIDENT.load(Ordering::Relaxed)
 }
 
 pub(super) struct Buffers {
@@ -73,6 +53,8 @@ pub(super) struct Buffers {
     used: u32,
     /// True if earlier use may have left memory behind the buffers.
     are_touched: bool,
+    /// For each added buffer, the bytes of the pages that input has filled since the last release.
+    filled: Vec<usize>,
 }
 
 impl Buffers {
@@ -100,6 +82,7 @@ impl Buffers {
             tail: 0,
             used: 0,
             are_touched: false,
+            filled: Vec::new(),
         };
         buffers.add(first);
         buffers.publish();
@@ -152,6 +135,24 @@ impl Buffers {
         self.free.push(id);
     }
 
+    /// Counts the pages that `len` bytes of input have made resident in buffer `id`.
+    #[inline]
+    pub(super) fn note_filled(&mut self, id: u16, len: usize) {
+        if let Some(filled) = self.filled.get_mut(usize::from(id))
+            && len > *filled
+        {
+            let bytes = len
+                .next_multiple_of(rustix::param::page_size())
+                .min(self.size);
+            RESIDENT.fetch_add(bytes - std::mem::replace(filled, bytes), Ordering::Relaxed);
+        }
+    }
+
+    fn forget_filled(&mut self) {
+        let bytes = self.filled.iter_mut().map(std::mem::take).sum();
+        RESIDENT.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
     /// Returns a buffer to the ring. The kernel sees it after [`Buffers::publish`].
     pub(super) fn give_back(&mut self, id: u16) {
         debug_assert!(!self.free.contains(&id), "buffer {id} was returned twice");
@@ -170,6 +171,7 @@ impl Buffers {
             return;
         }
         self.are_touched = false;
+        self.forget_filled();
         let len = usize::from(self.known) * self.size;
         // SAFETY: within the mapping, and private. This core has no reference into it, as borrows of `self` have ended. The
         // kernel writes to buffers only while this thread is in io_uring_enter(2), because the ring defers all work until then.
@@ -214,14 +216,9 @@ impl Buffers {
         for _ in 0..count.min(self.most - self.known) {
             let id = self.known;
             self.known += 1;
+            self.filled.push(0);
             self.place(id);
         }
-        // The shared map would make the allocations of a simulation depend on other tests.
-        simulated!();
-        ADDED.lock().insert(
-            self.memory.start.addr().get(),
-            usize::from(self.known) * self.size,
-        );
     }
 
     fn place(&mut self, id: u16) {
@@ -252,7 +249,7 @@ impl Buffers {
 
 impl Drop for Buffers {
     fn drop(&mut self) {
-        ADDED.lock().remove(&self.memory.start.addr().get());
+        self.forget_filled();
     }
 }
 

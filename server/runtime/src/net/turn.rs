@@ -284,6 +284,8 @@ impl Net {
             Token::Receive(index) => {
                 self.received(index, completion, on);
                 if let Some(buffer) = completion.buffer() {
+                    self.buffers
+                        .note_filled(buffer, completion.result.max(0) as usize);
                     self.buffers.give_back(buffer);
                 }
             }
