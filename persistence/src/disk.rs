@@ -76,7 +76,7 @@ pub trait Disk: Send + Sync {
     fn sync_folder(&self, path: &Path) -> io::Result<()>;
 
     /// Locks the files in `folder` that belong to `name` against other processes, until the returned value is dropped or the
-    /// process ends. `None` if another process holds the lock. Errors: the folder does not exist, or its file system does not
+    /// process ends. `None` if another process holds the lock. Errors: the folder can't be opened, or its file system does not
     /// support locks.
     fn lock_files(&self, folder: &Path, name: &str) -> io::Result<Option<FilesLock>>;
 }
@@ -243,6 +243,14 @@ pub fn store(disk: &dyn Disk, mut source: impl Read, path: &Path) -> io::Result<
             length => file.write(&block[..length])?,
         }
     }
+}
+
+/// Asks btrfs to overwrite an empty file's blocks in place from now on. Otherwise each overwrite needs free space, and direct I/O
+/// passes through the page cache for the sake of checksums and compression.
+pub fn overwrite_in_place(file: &File) {
+    use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
+    // Other file systems refuse the flag.
+    let _ = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
 }
 
 /// The folder that contains a file.

@@ -42,6 +42,7 @@ impl Mapping {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true);
         let file = options.mode(super::FILE_MODE).open(path)?;
+        super::overwrite_in_place(&file);
         // Without the reservation, a store to a full disk would raise SIGBUS.
         let reserved = rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, len as u64);
         let mapped = reserved

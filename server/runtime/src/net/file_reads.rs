@@ -38,7 +38,10 @@ impl FileReads {
         self.ended
             .push(match usize::try_from(result).map_err(|_| -result) {
                 Ok(len) if len == read.buffer.len() => ReadEnd::Done(read.done(Ok(()))),
-                Ok(_) | Err(libc::EAGAIN | libc::EOPNOTSUPP) => ReadEnd::WouldBlock(read),
+                // io_uring cancels a read that needs a thread of the kernel if the limit of processes allows none.
+                Ok(_) | Err(libc::EAGAIN | libc::EOPNOTSUPP | libc::ECANCELED | libc::EINTR) => {
+                    ReadEnd::WouldBlock(read)
+                }
                 Err(errno) => ReadEnd::Done(read.done(Err(io::Error::from_raw_os_error(errno)))),
             });
     }

@@ -2,7 +2,8 @@
 
 use config::Settings;
 use engine::tier::{Buffer, TierFile};
-use rustix::fs::{FallocateFlags, Mode, OFlags};
+use persistence::disk::overwrite_in_place;
+use rustix::fs::{AtFlags, FallocateFlags, Mode, OFlags, StatxFlags};
 use std::fs::File;
 use std::io;
 use std::io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
@@ -10,6 +11,10 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
+
+/// Bytes of the smallest and of the largest unit of direct I/O that the tier can use.
+const SECTOR: usize = 512;
+const PAGE: usize = 4096;
 
 /// The place of a partition's cold values.
 #[derive(Clone)]
@@ -92,9 +97,27 @@ fn open_nameless(folder: &Path) -> io::Result<OwnedFd> {
     }
 }
 
+/// The alignment in bytes with which I/O on `file` bypasses the page cache. None if the tier can't meet it. A trial would not
+/// tell, as some file systems serve a direct read that is too small from the cache.
+fn direct_alignment(file: &File) -> Option<usize> {
+    let status = rustix::fs::statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN).ok();
+    let needed = match status.filter(|status| status.stx_mask & StatxFlags::DIOALIGN.bits() != 0) {
+        Some(status) => status.stx_dio_offset_align as usize,
+        None => match rustix::fs::fstatfs(file) {
+            Ok(system) if system.f_type == libc::BTRFS_SUPER_MAGIC => system.f_bsize as usize,
+            _ => PAGE,
+        },
+    };
+    // The kernel reports 0 for a file without direct I/O.
+    (1..=PAGE).contains(&needed).then(|| needed.max(SECTOR))
+}
+
 impl DiskFile {
     fn create(folder: &Path) -> io::Result<DiskFile> {
-        let (file, mut page) = (File::from(open_nameless(folder)?), Buffer::new(4096));
+        let file = File::from(open_nameless(folder)?);
+        overwrite_in_place(&file);
+        let page = Buffer::new(PAGE);
+        let alignment = direct_alignment(&file);
         // A full disk does not prevent the start: values stay in memory until there is room.
         let try_write = || match file.write_all_at(&page, 0) {
             Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge) => {
@@ -102,22 +125,17 @@ impl DiskFile {
             }
             written => written,
         };
-        let is_direct =
-            rustix::fs::fcntl_setfl(&file, OFlags::DIRECT).is_ok() && try_write().is_ok();
+        let is_direct = alignment.is_some()
+            && rustix::fs::fcntl_setfl(&file, OFlags::DIRECT).is_ok()
+            && try_write().is_ok();
         if !is_direct {
             rustix::fs::fcntl_setfl(&file, OFlags::empty())?;
             try_write()?;
         }
-        // Trying works on all kernels, while statx knows the alignment only since Linux 6.1.
-        let alignment = if file.read_exact_at(&mut page[..512], 512).is_ok() {
-            512
-        } else {
-            page.len()
-        };
         Ok(DiskFile {
             file: Arc::new(file),
             is_direct,
-            alignment,
+            alignment: alignment.unwrap_or(SECTOR),
         })
     }
 }
