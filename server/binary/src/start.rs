@@ -56,6 +56,7 @@ pub(crate) fn launch(
         .map_err(|fault| Ended::Failed(fault.to_string()))?;
     // Failures have the format of the log from here on, although the log begins later.
     logging::configure(&loaded.settings.general);
+    runtime::address_space::economize();
     let failed = |fault: Fatal| Ended::Failed(fault.to_string());
     config::identity::report_version(loaded.settings.general.redis_version);
     commands::register_renamed(

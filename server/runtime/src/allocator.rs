@@ -15,11 +15,11 @@ pub use compaction::Compaction;
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
-use std::ffi::{CStr, CString, c_char, c_int, c_void};
+use std::ffi::{CStr, CString, c_int, c_void};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicPtr, Ordering};
 
 use engine::keyspace::slabs;
 use engine::table::size_class::PAGE;
@@ -42,14 +42,35 @@ const KEPT: isize = 250;
 /// `maxmemory` more in memory while values of all sizes come and go. `cache_oblivious` is off: its extra page for each large
 /// block would leave a gap after each slab of the keyspace. Only free runs of 64 MiB are returned at once: with
 /// the default of 8 MiB, the pages of replaced large values would be returned and faulted in again all the time.
-// SAFETY: the name and type jemalloc declares for its options: a pointer to a C string.
+macro_rules! options {
+    ($more:literal) => {
+        concat!(
+            "narenas:1,background_thread:false,dirty_decay_ms:250,muzzy_decay_ms:0,cache_oblivious:false,oversize_threshold:67108864,abort_conf:false",
+            $more,
+            "\0"
+        )
+        .as_ptr()
+        .cast_mut()
+    };
+}
+
+// SAFETY: the name and type jemalloc declares for its options: a pointer to a C string, which it only reads.
 #[unsafe(export_name = "_rjem_malloc_conf")]
-static OPTIONS: &c_char = {
-    const TEXT: &CStr =
-        c"narenas:1,background_thread:false,dirty_decay_ms:250,muzzy_decay_ms:0,cache_oblivious:false,oversize_threshold:67108864,abort_conf:false";
-    // SAFETY: points to the first byte of a static string.
-    unsafe { &*TEXT.as_ptr() }
-};
+static OPTIONS: AtomicPtr<u8> = AtomicPtr::new(options!(""));
+
+// SAFETY: the loader calls the functions of this section before main. Their number puts this one before jemalloc's own, and it
+// allocates nothing.
+#[unsafe(link_section = ".init_array.00200")]
+#[used]
+static CHOOSE_OPTIONS: extern "C" fn() = choose_options;
+
+/// jemalloc keeps the addresses of returned pages. Under a limit of address space, the gaps that small values leave would then
+/// keep large ones from being stored.
+extern "C" fn choose_options() {
+    if super::address_space::should_unmap_gaps() {
+        OPTIONS.store(options!(",retain:false"), Ordering::Relaxed);
+    }
+}
 
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
@@ -333,10 +354,8 @@ pub fn flush_cache() {
 
 /// Returns all unused pages of this thread's arena at once.
 pub fn return_unused_now() {
-    if let Some(name) = OWN_ARENA
-        .get()
-        .and_then(|arena| CString::new(format!("arena.{arena}.purge")).ok())
-    {
+    let arena = OWN_ARENA.get().unwrap_or(COMMON_ARENA);
+    if let Ok(name) = CString::new(format!("arena.{arena}.purge")) {
         run_command(&name);
     }
 }
@@ -441,8 +460,19 @@ fn run_command(command: &CStr) {
     }
 }
 
+/// Lets the common arena reserve addresses in steps of at most 4 MiB. Its steps would otherwise grow with it.
+pub(super) fn grow_in_small_steps() {
+    let name = format!("arena.{COMMON_ARENA}.retain_grow_limit\0");
+    // SAFETY: the option is a `size_t`. After a failure the steps stay as they were.
+    let _ = unsafe { raw::write(name.as_bytes(), 4_usize << 20) };
+}
+
 /// Gives this thread an arena for its blocks of whole pages. If there is no memory for one, it keeps the common arena.
 pub(super) fn use_own_arena() {
+    // An arena keeps the addresses of its freed pages, and no other arena can use them.
+    if super::address_space::limit().is_some() {
+        return;
+    }
     // SAFETY: `arenas.create` returns an `unsigned`.
     OWN_ARENA.set(unsafe { raw::read::<u32>(b"arenas.create\0") }.ok());
 }

@@ -3,6 +3,7 @@
 //! Each iteration of the loop is a turn of the sockets (submit, reap, events) followed by the task's tick. A core whose task
 //! parks sleeps until an event of a socket, a message of another core, or the task's deadline.
 
+use super::address_space;
 use super::allocator;
 use super::lending::{Owner, Peers};
 use super::net::{ConnId, Net, NetConfig, NetDriver, NetEvent, NetOps, Wait};
@@ -115,9 +116,16 @@ impl CoreSpec {
         let wakers = (0..cores.max(1))
             .map(|_| Waker::new())
             .collect::<Result<Vec<_>, _>>()?;
+        let mut net = NetConfig::default();
+        let affordable =
+            address_space::room_for_buffers() / (wakers.len() * net.buffer_bytes) as u64;
+        net.buffers_most = 1
+            << affordable
+                .clamp(net.buffers_first.into(), net.buffers_most.into())
+                .ilog2();
         Ok(CoreSpec {
             wakers: wakers.into(),
-            net: NetConfig::default(),
+            net,
             backend: Backend::Auto,
             processors: Vec::new(),
             spin: 2,

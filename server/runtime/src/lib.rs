@@ -17,6 +17,7 @@
 //! - [`stopwatch`]: the cheapest clock for the duration of commands.
 //! - [`random`]: random bytes of the operating system.
 //! - [`code`]: releases the memory of code that is no longer needed.
+//! - [`address_space`]: the limit of `ulimit -v`, under which the process reserves little.
 //! - [`clock`], [`thread`]: the server's only ways to read the time, to start a thread and to wait for one.
 //! - [`counted`]: atomics whose cache lines a simulated machine follows.
 //! - `simulation`: a machine for tests, whose threads, clocks and sockets follow from a seed.
@@ -38,6 +39,7 @@ macro_rules! simulated {
     };
 }
 
+pub mod address_space;
 pub mod allocations;
 pub mod allocator;
 pub mod clock;

@@ -115,6 +115,14 @@ pub fn filtered(folder: &Path) -> Command {
     command
 }
 
+/// Command for the binary under `ulimit -v`.
+pub fn with_address_space(mebibytes: u64) -> Command {
+    let mut command = Command::new("prlimit");
+    command.arg(format!("--as={}", mebibytes << 20));
+    command.arg(binary());
+    command
+}
+
 /// Builds a C program in `folder`.
 fn built(text: &str, folder: &Path) -> PathBuf {
     let (source, program) = (folder.join("filter.c"), folder.join("filter"));

@@ -55,11 +55,18 @@ pub struct Journal {
 
 impl Journal {
     /// Creates an empty journal in `folder`, with one lane for each core. It has no effect before its first checkpoint.
+    /// It takes at most `max_bytes`, unless the lanes need more.
     ///
     /// # Errors
     /// The disk is full, or its file system can't reserve space or map files.
-    pub fn create(disk: &dyn Disk, folder: &Folder, cores: u16) -> io::Result<Arc<Journal>> {
-        let affordable = disk.free_space(folder.path())? / SHARE_OF_DISK / SEGMENT as u64;
+    pub fn create(
+        disk: &dyn Disk,
+        folder: &Folder,
+        cores: u16,
+        max_bytes: u64,
+    ) -> io::Result<Arc<Journal>> {
+        let affordable =
+            max_bytes.min(disk.free_space(folder.path())? / SHARE_OF_DISK) / SEGMENT as u64;
         let segments = affordable.min(SEGMENTS).max(2 * u64::from(cores));
         Journal::with_segments(disk, folder, cores, segments as u32)
     }

@@ -4,6 +4,7 @@
 
 use crate::aof::writer::Writer;
 use persistence::aof::journal::{Checkpoint, Journal};
+use runtime::address_space::room_for_buffers;
 
 /// The journal needs up to this many bytes for one byte of the log, with the shortest commands and partly used segments.
 const OVERHEAD: u64 = 4;
@@ -16,7 +17,14 @@ impl Writer {
             return;
         }
         let (state, folder) = (&self.storage.append_only, self.appender.folder());
-        let create = |()| Journal::create(&*self.storage.disk, folder, self.storage.threads.cores);
+        let create = |()| {
+            Journal::create(
+                &*self.storage.disk,
+                folder,
+                self.storage.threads.cores,
+                room_for_buffers(),
+            )
+        };
         match self.hold_folder().and_then(create) {
             Ok(journal) => {
                 state.pressure.set_ceiling(journal.capacity() / OVERHEAD);
