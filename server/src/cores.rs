@@ -117,10 +117,17 @@ impl RunningCores {
     /// Waits for the shutdown, and completes the AOF.
     ///
     /// # Errors
-    /// A core has failed.
+    /// A core has failed, or the disk may lack a part of the AOF.
     pub fn join(self, process: &Process) -> Result<(), String> {
         let ended = self.0.join().map_err(|error| error.to_string());
         process.storage.append_only.finish();
+        if process.storage.append_only.report().needs_base {
+            // A member must not record a clean stop, which would let it vote as if it had all its writes.
+            return Err(
+                "An fsync of the AOF has failed, so the disk may lack acknowledged writes"
+                    .to_owned(),
+            );
+        }
         record_stop(&process.storage);
         ended
     }

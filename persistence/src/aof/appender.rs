@@ -8,12 +8,14 @@
 //! Invariants:
 //! - The file contains complete batches: the rest of a failed batch is cut off before the next attempt.
 //! - The listed files always lead to a state that the shards were in, even after a power cut.
+//! - The exception is a failed sync. Linux reports it once and forgets the pages, so later syncs succeed without them. Only a base
+//!   that was cut after that file mends the folder, see [`Appender::needs_base`].
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::folder::{Folder, FolderFault};
+use super::folder::{Folder, FolderFault, Marker};
 use super::manifest::Manifest;
 use crate::disk::{Disk, DiskFile};
 
@@ -61,6 +63,8 @@ pub struct Appender {
     keeps_history: bool,
     /// Size of the listed files before the current one, in bytes.
     before: u64,
+    /// Number of the last file whose sync has failed, until a base replaces that file.
+    failed_file: Option<u64>,
 }
 
 impl Appender {
@@ -75,6 +79,7 @@ impl Appender {
             is_apart: false,
             keeps_history: false,
             before: 0,
+            failed_file: None,
         }
     }
 
@@ -152,8 +157,21 @@ impl Appender {
         current.size - current.synced
     }
 
+    /// True if the disk may lack a part of the files. Nothing that is appended is durable then, whatever later syncs report.
+    pub fn needs_base(&self) -> bool {
+        self.failed_file.is_some()
+    }
+
     /// Opens the last listed increment, or creates a first one. Returns its name, and true if it is new.
     pub fn open(&mut self) -> io::Result<(String, bool)> {
+        let opened = self.open_last()?;
+        if self.folder.has_marker(&*self.disk, Marker::FailedSync) {
+            self.failed_file = Some(self.opened);
+        }
+        Ok(opened)
+    }
+
+    fn open_last(&mut self) -> io::Result<(String, bool)> {
         let Some(last) = self.manifest.increments.last() else {
             return self.begin().map(|name| (name, true));
         };
@@ -252,7 +270,11 @@ impl Appender {
     pub fn sync(&mut self) -> io::Result<()> {
         match &mut self.current {
             Some(current) if current.synced < current.size => {
-                current.file.sync()?;
+                if let Err(error) = current.file.sync() {
+                    let number = current.number;
+                    self.note_failed_file(number);
+                    return Err(error);
+                }
                 current.synced = current.size;
                 Ok(())
             }
@@ -273,6 +295,18 @@ impl Appender {
             number: current.number,
             size: current.size,
         }))
+    }
+
+    /// Records a failed [`SeparateSync`].
+    pub fn note_failed_sync(&mut self, sync: &SeparateSync) {
+        self.note_failed_file(sync.number);
+    }
+
+    fn note_failed_file(&mut self, number: u64) {
+        self.failed_file = self.failed_file.max(Some(number));
+        // The next process would read the lost pages from the cache, and append behind them. For that process the marker need not
+        // reach the disk, and the caller reports that the disk fails.
+        let _ = self.folder.set_marker(&*self.disk, Marker::FailedSync);
     }
 
     /// Records a successful [`SeparateSync`]. Has no effect if a new file was begun since.
@@ -312,6 +346,13 @@ impl Appender {
         self.folder.write_manifest(&*self.disk, &manifest)?;
         self.is_apart = false;
         self.manifest = manifest;
+        let kept_file = self.current.as_ref().map(|current| current.number);
+        self.failed_file
+            .take_if(|failed| Some(*failed) != kept_file);
+        if !self.needs_base() {
+            // A marker that stays only costs a rewrite after the next start.
+            let _ = self.folder.remove_marker(&*self.disk, Marker::FailedSync);
+        }
         self.keep_history(self.keeps_history);
         let increment = self.manifest.increments.last();
         let increment = increment.map_or_else(String::new, |file| file.name.clone());

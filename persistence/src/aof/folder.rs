@@ -15,6 +15,15 @@ use crate::disk::{Disk, FilesLock, folder_of};
 /// End of the temporary name of a folder's first manifest.
 pub(crate) const FIRST_MANIFEST: &str = ".first.manifest";
 
+/// A fact about the listed files, which an empty file beside them records. Redis would not keep it in the manifest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Marker {
+    /// A server has gone on without the files, so they may lack later writes.
+    Abandoned,
+    /// A sync has failed, so the disk may lack a part of the files, even while the page cache still has it.
+    FailedSync,
+}
+
 /// Path of the folder, and the common beginning of its file names.
 #[derive(Clone, Debug)]
 pub struct Folder {
@@ -83,6 +92,42 @@ impl Folder {
     /// Path of the [journal](super::journal), which no manifest lists.
     pub fn journal_path(&self) -> PathBuf {
         self.file(&format!("{}.journal", self.name))
+    }
+
+    /// Path of the file that describes the last snapshot which the listed files have gone on from.
+    pub fn outdated_snapshot_path(&self) -> PathBuf {
+        self.file(&format!("{}.after", self.name))
+    }
+
+    fn marker_path(&self, marker: Marker) -> PathBuf {
+        let extension = match marker {
+            Marker::Abandoned => "abandoned",
+            Marker::FailedSync => "unsynced",
+        };
+        self.file(&format!("{}.{extension}", self.name))
+    }
+
+    /// True if the marker is set.
+    pub fn has_marker(&self, disk: &dyn Disk, marker: Marker) -> bool {
+        disk.size(&self.marker_path(marker)).is_ok()
+    }
+
+    /// Sets a marker. Errors: those of the disk.
+    pub fn set_marker(&self, disk: &dyn Disk, marker: Marker) -> io::Result<()> {
+        if self.has_marker(disk, marker) {
+            return Ok(());
+        }
+        disk.create(&self.marker_path(marker))?;
+        disk.sync_folder(&self.path)
+    }
+
+    /// Removes a marker if it is set. Errors: those of the disk.
+    pub fn remove_marker(&self, disk: &dyn Disk, marker: Marker) -> io::Result<()> {
+        if !self.has_marker(disk, marker) {
+            return Ok(());
+        }
+        disk.remove(&self.marker_path(marker))?;
+        disk.sync_folder(&self.path)
     }
 
     /// Reads the manifest. `None` if there is none. Errors: the file cannot be read, or is invalid.

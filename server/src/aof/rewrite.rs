@@ -303,6 +303,7 @@ fn end_rewrite(context: &mut CoreContext, end: End) {
     if end == End::Good {
         report.base_size = report.size;
     }
+    report.is_scheduled |= report.needs_base && report.phase != Phase::Off;
     if report.phase == Phase::Beginning {
         // A rewrite that began while the file was off has no increment that continues its base.
         if end == End::Good && context.process.storage.append_only.takes_log() {

@@ -253,6 +253,49 @@ fn a_failed_sync_blocks_writes_until_one_succeeds() {
 
 #[test]
 #[ignore = "starts the server"]
+fn a_write_whose_sync_failed_is_durable_only_in_a_new_base() {
+    let scene = Scene::new("sync-waitaof");
+    let fault = scene.0.join("fault");
+    let options = scene.options(&["--appendonly", "yes"]);
+    let command = with_faulty_syncs(&scene.0, &fault);
+    let server = Server::by(command, 2, &words(&options));
+    let mut client = connect(&server);
+    // No base is completed while this server runs.
+    answer(
+        &mut client,
+        &[b"CONFIG", b"SET", b"rdb-key-save-delay", b"100000000"],
+    );
+    std::fs::write(&fault, "").expect("the file can be written");
+    answer(&mut client, &[b"SET", b"key", b"value"]);
+    wait_for(&mut client, "aof_last_write_status:err");
+    std::fs::remove_file(&fault).expect("the file exists");
+    wait_for(&mut client, "aof_last_write_status:ok");
+    let copies = client.ask("WAITAOF 1 0 200").expect("the server answers");
+    assert_eq!(copies.numbers(), [Some(0), Some(0)]);
+    let refused = answer(&mut client, &[b"SHUTDOWN"]);
+    assert!(
+        refused.starts_with("ERR Errors trying to SHUTDOWN"),
+        "{refused}"
+    );
+
+    // The next process finds the write in the page cache, which does not show that the disk has it.
+    drop(server);
+    let server = Server::with_options(1, &words(&options));
+    let mut client = connect(&server);
+    answer(&mut client, &[b"SET", b"later", b"value"]);
+    let copies = client.ask("WAITAOF 1 0 0").expect("the server answers");
+    assert_eq!(copies.numbers(), [Some(1), Some(0)]);
+    let manifest =
+        std::fs::read_to_string(scene.data().join("appendonlydir/appendonly.aof.manifest"));
+    assert!(
+        manifest
+            .expect("it exists")
+            .contains("appendonly.aof.2.base.rdb")
+    );
+}
+
+#[test]
+#[ignore = "starts the server"]
 fn a_failed_sync_ends_a_server_with_appendfsync_always() {
     let scene = Scene::new("sync-always");
     let fault = scene.0.join("fault");

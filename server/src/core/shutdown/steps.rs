@@ -114,6 +114,11 @@ pub(super) fn end_wait_for_replicas(core: &mut ServerCore, attempt: Attempt) {
         }
         tracing::warn!("Writing initial AOF. Exit anyway.");
     }
+    let accepts_loss = attempt.options.force || attempt.options.save == SaveOnSignal::Nosave;
+    if context.process.storage.append_only.report().needs_base && !accepts_loss {
+        tracing::warn!("The AOF needs a new base after a failed fsync, can't exit.");
+        return fail(context);
+    }
     save(core, attempt);
 }
 

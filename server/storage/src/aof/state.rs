@@ -104,6 +104,8 @@ pub struct Report {
     pub rewriting: Option<Instant>,
     /// True if a rewrite begins as soon as no other snapshot is under way.
     pub is_scheduled: bool,
+    /// True from a failed sync until a new base has replaced that file. No write becomes durable meanwhile.
+    pub needs_base: bool,
     /// Duration of the last rewrite.
     pub last_rewrite: Option<Duration>,
     /// True if the last rewrite failed.
@@ -145,8 +147,12 @@ impl Report {
         self.put_off = None;
     }
 
-    /// True if a due rewrite may begin, and false while automatic rewrites pause. Logs the pause once.
+    /// True if a due rewrite may begin, and false while automatic rewrites pause or syncs fail. Logs the pause once.
     pub fn may_retry(&mut self) -> bool {
+        // Attempts on a disk that still fails would only earn the pause, and so delay the base that is needed.
+        if self.needs_base && self.error.is_some() && self.phase == Phase::On {
+            return false;
+        }
         let Some(put_off) = self.put_off.as_mut().filter(|it| it.until > Instant::now()) else {
             return true;
         };

@@ -417,6 +417,11 @@ impl Writer {
             Ok((name, is_new)) => {
                 let how = if is_new { "Creating" } else { "Opening" };
                 tracing::info!(file = %name, "{how} AOF incr file {name} on server start");
+                if self.appender.needs_base() {
+                    tracing::warn!(
+                        file = %name, "An fsync of the AOF failed before this start. If the machine has restarted since, the last values in it may be damaged. A new base is written"
+                    );
+                }
                 self.is_open = true;
                 self.open_journal();
                 self.storage.append_only.report().base_size = self.appender.size();
@@ -472,6 +477,7 @@ impl Writer {
     fn end(&mut self, done: Sender<()>) {
         self.write_pending();
         self.sync();
+        self.report();
         // After a failed write the next start completes the file.
         if self.pending.is_empty() {
             self.close_journal();
@@ -488,7 +494,12 @@ impl Writer {
     }
 
     fn report(&self) {
-        self.storage.append_only.report().size = self.appender.size();
+        let mut report = self.storage.append_only.report();
+        report.size = self.appender.size();
+        let needs_base = self.is_open && self.appender.needs_base();
+        report.is_scheduled |= needs_base && !report.needs_base;
+        report.needs_base = needs_base;
+        drop(report);
         self.storage.threads.allocations.note_thread();
     }
 }

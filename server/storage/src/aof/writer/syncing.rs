@@ -109,7 +109,10 @@ impl Writer {
             Err(TryRecvError::Empty) => return,
             // The thread panicked. The next sync covers the same data.
             Err(TryRecvError::Disconnected) => {}
-            Ok((_, Err(error))) => self.sync_failed(&error),
+            Ok((sync, Err(error))) => {
+                self.appender.note_failed_sync(&sync);
+                self.sync_failed(&error);
+            }
             Ok((sync, Ok(()))) => {
                 self.appender.note_synced(&sync);
                 self.sync_went_well();
@@ -159,7 +162,10 @@ impl Writer {
 
     fn sync_failed(&mut self, error: &io::Error) {
         let is_first = !std::mem::replace(&mut self.lacks_sync, true);
+        // A replica must not catch up from bytes that the disk may lack.
+        self.forget_trail();
         self.refused(Step::Sync, is_first, error);
+        self.report();
     }
 
     fn sync_went_well(&mut self) {
@@ -185,12 +191,14 @@ impl Writer {
         tracing::warn!(
             file = %self.file(), "AOF fsync works again. A new base is written, for the disk may lack some of what came before."
         );
-        self.storage.append_only.report().is_scheduled = true;
         self.report_success();
     }
 
     /// Announces that all writes below this position are durable, and wakes the cores that wait for that.
     fn publish(&mut self, below: LogPosition) {
+        if self.is_open && self.appender.needs_base() {
+            return;
+        }
         let progress = &self.storage.append_only.progress;
         progress.note_safe(below);
         match self.storage.append_only.is_asked_for() {
