@@ -161,6 +161,28 @@ pub fn with_faulty_syncs(folder: &Path, fault: &Path) -> Command {
     with_library(FAULTY_SYNCS, folder, fault)
 }
 
+/// C library that refuses all locks, as NFS does without its lock manager.
+const NO_LOCKS: &str = r#"
+#define _GNU_SOURCE
+#include <errno.h>
+#include <linux/fcntl.h>
+#include <sys/syscall.h>
+long syscall(long, ...);
+int flock(int file, int how) { errno = ENOLCK; return -1; }
+int fcntl(int file, int command, long argument) {
+    if (command == F_OFD_SETLK) { errno = ENOLCK; return -1; }
+    return syscall(SYS_fcntl, file, command, argument);
+}
+"#;
+
+/// Command for the binary on a file system without locks. Temporary files are created in `folder`.
+///
+/// # Panics
+/// If there is no C compiler.
+pub fn without_locks(folder: &Path) -> Command {
+    with_library(NO_LOCKS, folder, &folder.join("unused"))
+}
+
 /// C library that counts syncs and renames. At number `STEP` it creates the file `fault`, and kills the process.
 const KILL_AT_STEP: &str = r#"
 #define _GNU_SOURCE

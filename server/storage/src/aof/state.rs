@@ -18,6 +18,7 @@ use replication::excerpt::Excerpt;
 use replication::restart::Label;
 use runtime::clock::Instant;
 use runtime::thread::{Condvar, Thread};
+use std::io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
@@ -247,7 +248,7 @@ impl AppendOnlyState {
     }
 
     /// Locks the folder's files against other servers, unless they are locked already or the folder does not exist yet. Errors:
-    /// another server appends to them.
+    /// another server appends to them, or nothing would keep it from that.
     pub(crate) fn hold_folder(&self, disk: &dyn Disk, folder: &Folder) -> Result<(), String> {
         let mut lock = self.lock.lock();
         let is_held = |lock: &FilesLock| !lock.is_lost(folder.path());
@@ -269,8 +270,19 @@ impl AppendOnlyState {
                     *lock = held;
                     return Ok(());
                 }
-                // The folder does not exist yet, or its file system does not support locks.
-                Err(_) => return Ok(()),
+                // No file in the folder can be used either, which the caller's next step reports or mends.
+                Err(error)
+                    if matches!(error.kind(), NotFound | NotADirectory | PermissionDenied) =>
+                {
+                    return Ok(());
+                }
+                Err(error) => {
+                    return Err(format!(
+                        "Can't lock the append-only folder {}: {error}. Two servers could append to the same file. Put `dir` on a file \
+                         system with locks, or mount NFS with `nolock` if no other machine uses the folder",
+                        folder.path().display()
+                    ));
+                }
             }
         }
     }
