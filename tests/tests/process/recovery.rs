@@ -6,7 +6,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use darter_tests::real::filling::{bytes, say};
-use darter_tests::real::{Client, Reply, Scene, Server, run_to_end, tool, tool_by};
+use darter_tests::real::harm::without_locks;
+use darter_tests::real::{Client, Reply, Scene, Server, run_to_end, run_to_end_by, tool, tool_by};
 
 /// Starts a server in the test's directory, and connects a client once the data is loaded.
 fn open(scene: &Scene, appendonly: &str) -> (Server, Client) {
@@ -103,8 +104,10 @@ fn an_append_only_folder_is_loaded_where_there_is_no_snapshot() {
         say(&mut client, &[b"WAITAOF", b"1", b"0", b"0"]);
     }
     let mut files = scene.names("appendonlydir");
-    // The start uses up the journal of the killed server.
+    // The start uses up the journal of the killed server, and the snapshot supersedes the other files.
     files.retain(|name| name != "appendonly.aof.journal");
+    files.push("appendonly.aof.abandoned".to_owned());
+    files.sort();
     {
         let (_server, mut client) = open_with(&scene, &["--save", ""]);
         assert_eq!(
@@ -137,6 +140,8 @@ fn a_newer_append_only_folder_that_is_not_loaded_causes_a_warning() {
         say(&mut client, &[b"SET", b"appended", b"1"]);
         say(&mut client, &[b"WAITAOF", b"1", b"0", b"0"]);
     }
+    // Redis leaves no record of the snapshot.
+    fs::remove_file(scene.path("appendonlydir/appendonly.aof.after")).expect("it was written");
     let snapshot = fs::File::open(scene.path("dump.rdb")).expect("it was saved");
     let earlier = snapshot.set_modified(std::time::SystemTime::UNIX_EPOCH);
     earlier.expect("the time can be set");
@@ -144,6 +149,93 @@ fn a_newer_append_only_folder_that_is_not_loaded_causes_a_warning() {
     let _started = open_with(&scene, &["--appendonly", "no", "--logfile", &log]);
     let log = fs::read_to_string(log).expect("there is a log");
     assert!(log.contains("is newer than dump.rdb"), "{log}");
+}
+
+/// Sends these commands, and then SHUTDOWN with this option.
+fn run_and_stop((mut server, mut client): (Server, Client), commands: &[&str], option: &str) {
+    for command in commands {
+        let reply = client.ask(command).expect("the server answers");
+        assert!(!matches!(reply, Reply::Error(_)), "{command}: {reply:?}");
+    }
+    assert!(client.ask(&format!("SHUTDOWN {option}")).is_err());
+    let end = Instant::now() + Duration::from_secs(20);
+    while server.is_alive() {
+        assert!(Instant::now() < end, "the server does not end");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn an_abandoned_aof_brings_no_deleted_key_back() {
+    let saving = ["--save", "3600 1"];
+    for is_turned_off_at_start in [false, true] {
+        let scene = Scene::new("abandoned");
+        let mut running = open(&scene, "yes");
+        say(&mut running.1, &[b"SET", b"revoked", b"1"]);
+        if is_turned_off_at_start {
+            run_and_stop(running, &[], "NOSAVE");
+            running = open_with(&scene, &saving);
+        }
+        run_and_stop(
+            running,
+            &["CONFIG SET appendonly no", "DEL revoked", "SET later 1"],
+            "SAVE",
+        );
+
+        fs::rename(scene.path("dump.rdb"), scene.path("kept")).expect("it was saved");
+        let (server, mut client) = open_with(&scene, &saving);
+        assert_eq!(say(&mut client, &[b"DBSIZE"]), Reply::Integer(0));
+        drop(server);
+
+        fs::rename(scene.path("kept"), scene.path("dump.rdb")).expect("it exists");
+        let mut running = open(&scene, "yes");
+        assert_eq!(
+            say(&mut running.1, &[b"EXISTS", b"revoked"]),
+            Reply::Integer(0)
+        );
+        run_and_stop(running, &["INCR later"], "NOSAVE");
+        let names = scene.names("appendonlydir");
+        assert!(
+            names.contains(&"appendonly.aof.1.incr.aof.removed.1".to_owned()),
+            "{names:?}"
+        );
+        assert!(
+            !names.contains(&"appendonly.aof.abandoned".to_owned()),
+            "{names:?}"
+        );
+        assert_eq!(get(&mut open(&scene, "yes").1, b"later"), "2");
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_start_without_the_aof_does_not_go_back_to_an_older_snapshot() {
+    let scene = Scene::new("older-snapshot");
+    run_and_stop(
+        open(&scene, "yes"),
+        &["SET key 1", "SAVE", "INCR key"],
+        "NOSAVE",
+    );
+    assert_eq!(get(&mut open(&scene, "no").1, b"key"), "2");
+
+    // A snapshot that the operator puts there is loaded. The times of files are coarse, so some time has to pass.
+    std::thread::sleep(Duration::from_millis(20));
+    fs::remove_file(scene.path("dump.rdb")).expect("it was saved");
+    fs::copy(scene.path("dump.rdb.removed.1"), scene.path("dump.rdb")).expect("it was kept");
+    assert_eq!(get(&mut open(&scene, "no").1, b"key"), "1");
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_server_does_not_append_without_a_lock() {
+    let scene = Scene::new("no-locks");
+    let command = without_locks(scene.folder());
+    let (status, log) = run_to_end_by(command, &["--dir", &scene.path(""), "--appendonly", "yes"]);
+    assert!(
+        status == 1 && log.contains("Can't lock the append-only folder"),
+        "{log}"
+    );
 }
 
 #[test]

@@ -7,5 +7,6 @@ pub(crate) mod rebase;
 pub(crate) mod repair;
 pub mod start;
 pub mod state;
+pub(crate) mod succession;
 mod timed_disk;
 mod writer;

@@ -4,7 +4,7 @@
 use super::orders::Order;
 use super::state::Phase;
 use super::timed_disk::TimedDisk;
-use super::{load, writer};
+use super::{load, succession, writer};
 use crate::Storage;
 use config::Settings;
 use engine::order::ShardId;
@@ -86,16 +86,18 @@ fn write_empty(
     } else {
         storage.disk.create(&path)?.sync()?;
     }
+    succession::resume(&*storage.disk, appender.folder());
     appender.adopt_base(&path, is_snapshot)
 }
 
-/// Makes the loaded snapshot the first base of a folder that lists no files. Copies it, as the next save replaces the snapshot,
+/// Makes the loaded snapshot the first base of the folder, in place of the `former` files. Copies it, as the next save replaces the snapshot,
 /// or converts it to commands if `aof-use-rdb-preamble` is off. Errors: the message with which the process exits.
 pub fn adopt_snapshot(
     storage: &Storage,
     settings: &Settings,
     length: u64,
     label: Label,
+    former: Manifest,
 ) -> Result<Manifest, String> {
     create_and_hold(storage, settings)?;
     let (disk, temp) = (&*storage.disk, target(settings).temp);
@@ -112,7 +114,10 @@ pub fn adopt_snapshot(
             translate(disk, snapshot, &temp, second, settings.tier.dir.is_some())?;
         }
         let folder = load::folder(settings);
-        let mut appender = Appender::new(storage.disk.clone(), folder, Manifest::default());
+        for file in former.files() {
+            succession::keep_file(disk, &folder.file(&file.name))?;
+        }
+        let mut appender = Appender::new(storage.disk.clone(), folder, former);
         // A base that was listed before its label would be trusted after a kill.
         if label != Label::Unknown {
             appender.begin_apart()?;

@@ -10,6 +10,7 @@ mod writing;
 
 use crate::Storage;
 use crate::aof::orders::{Increment, Order};
+use crate::aof::succession;
 use crate::aof::writer::group_commit::GroupCommit;
 use crate::log::pressure;
 use crate::log::pressure::Speed;
@@ -423,6 +424,7 @@ impl Writer {
                     );
                 }
                 self.is_open = true;
+                self.record_use();
                 self.open_journal();
                 self.storage.append_only.report().base_size = self.appender.size();
             }
@@ -430,6 +432,17 @@ impl Writer {
                 tracing::warn!(file = %self.file(), "Can't open the append-only file {}: {error}", self.file());
                 std::process::exit(1);
             }
+        }
+    }
+
+    /// Records in the folder that its files have all data, and whether later writes are appended to them.
+    fn record_use(&self) {
+        let (disk, folder) = (&*self.storage.disk, self.appender.folder());
+        succession::outdate(disk, folder, self.settings().snapshot.dbfilename.as_path());
+        if self.appender.is_open() {
+            succession::resume(disk, folder);
+        } else {
+            succession::abandon(disk, folder);
         }
     }
 
@@ -446,6 +459,10 @@ impl Writer {
     }
 
     fn close(&mut self) {
+        // The file is also closed for a full sync, after which it goes on.
+        if self.appender.listed_position().is_some() && !self.settings().append_only.appendonly {
+            succession::abandon(&*self.storage.disk, self.appender.folder());
+        }
         self.write_pending();
         self.await_sync();
         self.end_label();

@@ -2,23 +2,27 @@
 //!
 //! | `appendonly` | append-only folder | snapshot | loaded |
 //! |---|---|---|---|
-//! | yes | lists files | | the folder, which is appended to |
-//! | yes | lists none | there | the snapshot, which becomes the folder's first base |
-//! | no | | there | the snapshot |
-//! | no | lists files | none | the folder if there are save points; nothing is appended |
+//! | yes | in use | | the folder, which is appended to |
+//! | yes | [abandoned](crate::aof::succession) | outdated, or none | the folder, which is appended to |
+//! | yes | abandoned, or none | not outdated | the snapshot, which becomes the folder's first base |
+//! | no | in use | outdated | the folder; nothing is appended |
+//! | no | in use | none | the same, if there are save points |
+//! | no | any other case | | the snapshot, if there is one |
 //!
 //! Several servers can share a folder if their `appendfilename` differs. A second server that appends to the same files would
 //! damage them, so it does not start.
 //!
-//! Redis starts without data in the second and in the last case, and its next save overwrites the old data.
+//! Redis looks only at the files that `appendonly` names. After a change of it, Redis starts with old data or with none.
 
 use crate::aof::load::LogEnd;
+use crate::aof::succession;
 use crate::replication::members::identity::FormerMember;
 use crate::snapshot::load::{Loader, load_front};
 use crate::snapshot::{leftovers, load};
 use crate::{Storage, aof};
 use config::Settings;
 use engine::shard::DbIndex;
+use persistence::aof::folder::Marker;
 use persistence::aof::manifest::Manifest;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
@@ -28,7 +32,6 @@ use replication::position::Position;
 use replication::restart::{Label, Source};
 use runtime::clock::{Instant, steady_now};
 use std::io::ErrorKind;
-use std::path::Path;
 use std::sync::Arc;
 
 /// Stored data that a start loads.
@@ -38,8 +41,8 @@ pub enum Recovery {
     Nothing,
     /// The snapshot.
     Snapshot,
-    /// The snapshot, which becomes the first base of the append-only folder.
-    FirstBase,
+    /// The snapshot, which becomes the first base of the append-only folder, in place of these abandoned files.
+    FirstBase(Manifest),
     /// The append-only folder, which is appended to afterwards.
     Log(Manifest),
     /// The append-only folder of a server that does not append.
@@ -57,29 +60,29 @@ impl Recovery {
         let has_snapshot = storage.has_file(settings.snapshot.dbfilename.as_path());
         if !settings.append_only.appendonly {
             warn_of_lost_manifest(storage, settings);
-            return Ok(match has_snapshot? {
-                true => {
-                    warn_of_newer_log(storage, settings);
-                    Recovery::Snapshot
-                }
-                false => match unread_log(storage, settings) {
-                    Some(manifest) => Recovery::LogOnce(manifest),
-                    None => {
-                        refuse_dragonfly_files(storage)?;
-                        Recovery::Nothing
-                    }
-                },
-            });
+            let recovery = choose_without_log(storage, settings, has_snapshot?);
+            if !recovery.has_data() {
+                refuse_dragonfly_files(storage)?;
+            }
+            return Ok(recovery);
         }
         let folder = aof::load::folder(settings);
         storage.append_only.hold_folder(&*storage.disk, &folder)?;
         leftovers::remove(storage, settings, folder.path());
         let manifest = aof::load::manifest(storage, settings)?;
         if let Some(manifest) = manifest.filter(|manifest| manifest.files().next().is_some()) {
-            return Ok(Recovery::Log(manifest));
+            let snapshot = settings.snapshot.dbfilename.as_path();
+            let is_superseded = folder.has_marker(&*storage.disk, Marker::Abandoned)
+                && has_snapshot == Ok(true)
+                && !succession::is_outdated(&*storage.disk, &folder, snapshot);
+            return Ok(if is_superseded {
+                Recovery::FirstBase(manifest)
+            } else {
+                Recovery::Log(manifest)
+            });
         }
         if has_snapshot? {
-            return Ok(Recovery::FirstBase);
+            return Ok(Recovery::FirstBase(Manifest::default()));
         }
         refuse_dragonfly_files(storage)?;
         aof::start::begin_empty(storage, settings)?;
@@ -94,7 +97,7 @@ impl Recovery {
     /// Continues the replication history of the snapshot, so that replicas of the primary that wrote it can continue with a
     /// partial resync. Must be called before the cores start, as all of them record the writes that follow.
     pub fn continue_history(&self, storage: &Storage, settings: &Settings) {
-        let is_snapshot = matches!(self, Recovery::Snapshot | Recovery::FirstBase);
+        let is_snapshot = matches!(self, Recovery::Snapshot | Recovery::FirstBase(_));
         if !is_snapshot || settings.replication.replicaof.is_some() {
             return;
         }
@@ -116,7 +119,7 @@ impl Recovery {
         let result = match self {
             Recovery::Nothing => Ok(()),
             Recovery::Snapshot => load_snapshot(loader, member).map(drop),
-            Recovery::FirstBase => load_first_base(loader, member),
+            Recovery::FirstBase(former) => load_first_base(loader, former, member),
             Recovery::Log(manifest) => load_log(loader, manifest, member),
             Recovery::LogOnce(manifest) => load_log_once(loader, &manifest),
         };
@@ -143,52 +146,65 @@ fn warn_of_lost_manifest(storage: &Storage, settings: &Settings) {
     }
 }
 
-/// Warns if the append-only folder, which is not loaded, was written after the snapshot.
-fn warn_of_newer_log(storage: &Storage, settings: &Settings) -> Option<()> {
-    let (folder, snapshot) = (aof::load::folder(settings), &settings.snapshot.dbfilename);
-    let manifest = folder.read_manifest(&*storage.disk).ok()??;
-    let last = folder.file(&manifest.increments.last()?.name);
-    let modified = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
-    if modified(&last)? > modified(snapshot.as_path())? {
-        tracing::warn!(
-            file = %folder.path().display(), "The append-only folder {} is newer than {snapshot}, but appendonly is no: its later writes are not loaded",
-            folder.path().display()
-        );
-    }
-    Some(())
-}
-
-/// Returns the manifest of an append-only folder that a server with `appendonly yes` has left, if no running server uses it.
-fn unread_log(storage: &Storage, settings: &Settings) -> Option<Manifest> {
-    let folder = aof::load::folder(settings);
-    let path = folder.path().display();
-    let manifest = match folder.read_manifest(&*storage.disk) {
-        Ok(manifest) => manifest.filter(|manifest| manifest.files().next().is_some())?,
-        Err(fault) => {
+/// Selects the data of a server with `appendonly no`.
+fn choose_without_log(storage: &Storage, settings: &Settings, has_snapshot: bool) -> Recovery {
+    let (disk, folder) = (&*storage.disk, aof::load::folder(settings));
+    let (path, snapshot) = (folder.path().display(), &settings.snapshot.dbfilename);
+    let without_log = if has_snapshot {
+        Recovery::Snapshot
+    } else {
+        Recovery::Nothing
+    };
+    let manifest = match folder.read_manifest(disk) {
+        Ok(Some(manifest)) if manifest.files().next().is_some() => manifest,
+        Err(fault) if !has_snapshot => {
             tracing::warn!(
                 file = %path, "{}. Starting without data, as there is no snapshot either; `darter check` shows what the folder {path} holds",
                 aof::load::unreadable(&folder, &fault)
             );
-            return None;
+            return without_log;
         }
+        Ok(_) | Err(_) => return without_log,
     };
+    let lock = folder.lock(disk);
+    if matches!(lock, Ok(None)) {
+        tracing::info!(
+            file = %path, "The append-only folder {path} belongs to another server that runs: starting without its data"
+        );
+        return without_log;
+    }
+    if folder.has_marker(disk, Marker::Abandoned) {
+        if !has_snapshot {
+            tracing::warn!(
+                file = %path, "The append-only folder {path} is abandoned, as appendonly was turned off. Starting without its data"
+            );
+        }
+        return without_log;
+    }
     // Without save points no snapshot would ever supersede the folder, so each start would bring deleted keys back.
-    if settings.snapshot.save.0.is_empty() {
+    if !has_snapshot && settings.snapshot.save.0.is_empty() {
         tracing::warn!(
             file = %path, "There is an append-only folder {path}, but persistence is off. Starting without its data"
         );
-        return None;
+        return without_log;
     }
-    match folder.lock(&*storage.disk) {
-        Ok(None) => {
-            tracing::info!(
-                file = %path, "The append-only folder {path} belongs to another server that runs: starting without data"
-            );
-            None
-        }
-        // If the file system can't lock folders, the folder counts as unused.
-        Ok(Some(_)) | Err(_) => Some(manifest),
+    *storage.append_only.to_abandon.lock() = Some(folder.clone());
+    if !has_snapshot {
+        return Recovery::LogOnce(manifest);
     }
+    let file = snapshot.as_path();
+    let is_outdated = succession::is_outdated(disk, &folder, file);
+    if is_outdated && !succession::is_restored(&folder, file) {
+        return Recovery::LogOnce(manifest);
+    }
+    if is_outdated || succession::seems_newer(&folder, &manifest, file) {
+        tracing::warn!(
+            file = %path, "The append-only folder {path} is newer than {snapshot}, but appendonly is no: its later writes are not loaded"
+        );
+    } else {
+        succession::abandon(disk, &folder);
+    }
+    Recovery::Snapshot
 }
 
 /// Returns the length of the unpacked snapshot in bytes. Its file may be longer.
@@ -230,12 +246,16 @@ fn load_snapshot(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<u6
 
 /// Loads the snapshot, which becomes the first base of a new append-only folder. The folder is created after the load, so that
 /// a broken snapshot leaves none behind.
-fn load_first_base(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<(), String> {
+fn load_first_base(
+    loader: &Loader<'_>,
+    former: Manifest,
+    member: Option<FormerMember>,
+) -> Result<(), String> {
     let storage = loader.storage;
     let settings = loader.settings;
     let path = settings.snapshot.dbfilename.as_path().display();
     tracing::info!(
-        file = %path, "appendonly is on and there is no append-only file yet: loading {path}, which becomes its first base"
+        file = %path, "appendonly is on and there is no current append-only file: loading {path}, which becomes its first base"
     );
     let length = load_snapshot(loader, member)?;
     if storage.threads.are_ending() {
@@ -245,7 +265,7 @@ fn load_first_base(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<
         label: first_label(storage, settings),
         ..LogEnd::default()
     };
-    let manifest = aof::start::adopt_snapshot(storage, settings, length, end.label)?;
+    let manifest = aof::start::adopt_snapshot(storage, settings, length, end.label, former)?;
     aof::start::go_on(storage, manifest, end)
 }
 
@@ -339,12 +359,16 @@ fn load_log_once(loader: &Loader<'_>, manifest: &Manifest) -> Result<(), String>
     storage.append_only.hold_folder(&*storage.disk, &folder)?;
     let mut end = apply_journal(storage, settings, manifest)?;
     storage.append_only.release_folder();
+    // The next save replaces the snapshot, to which the operator may have meant to go back.
+    let snapshot = &settings.snapshot.dbfilename;
+    succession::keep_file(&*storage.disk, snapshot.as_path())
+        .map_err(|error| format!("Can't keep the outdated {snapshot}: {error}"))?;
     tracing::warn!(
-        file = %path, "There is no snapshot, but an append-only folder: loading {path}. With appendonly no it is not written to, and \
-         a later start with appendonly yes would load it without the writes since. `CONFIG SET appendonly yes` brings it up to date"
+        file = %path, "No snapshot is as new as the append-only folder: loading {path}. With appendonly no it is not written to, and \
+         the next snapshot supersedes it"
     );
     aof::load::load_files(loader, manifest, &mut end).map_err(|why| {
-        format!("{why}. The folder {path} is only read because there is no snapshot: move it away to start without data")
+        format!("{why}. The folder {path} is only read because no snapshot is as new: move it away to start without its data")
     })
 }
 

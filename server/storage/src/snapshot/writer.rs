@@ -70,6 +70,7 @@ pub fn start(
         );
         if let (Some(path), Outcome::Saved) = (dump, outcome) {
             shared.graphs.save_beside(&*shared.disk, &path);
+            crate::aof::succession::note_snapshot(&shared, &path, purpose == Purpose::Final);
         }
         for_thread.end(outcome);
         shared.threads.wake(initiator);

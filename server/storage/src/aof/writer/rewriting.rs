@@ -66,6 +66,9 @@ impl Writer {
                 .reclaim_folder()
                 .and_then(|()| self.appender.adopt_base(&base.temp, base.is_snapshot)),
         };
+        if result.is_ok() {
+            self.record_use();
+        }
         if !self.is_open && self.journal.is_none() {
             self.storage.append_only.release_folder();
         }
@@ -89,6 +92,7 @@ impl Writer {
         self.appender.begin_apart()?;
         self.repeat_annotations()?;
         self.appender.adopt_base(temp, true)?;
+        self.record_use();
         (self.is_open, self.noted_at, self.selected) = (true, 0, None);
         self.open_journal();
         self.storage.append_only.report().base_size = self.appender.size();

@@ -1,0 +1,116 @@
+//! Tells whether the append-only folder or the snapshot has the later data, after `appendonly` has changed.
+//!
+//! The times of the files can't tell: a copy of the directory has arbitrary ones, and a server that appends also ends with a
+//! snapshot. So the folder records two facts:
+//! - The **outdated snapshot**: the fingerprint of the last snapshot that the folder has gone on from.
+//! - That it is **abandoned**: a server has gone on without it. This outlasts the deletion of that server's snapshot.
+
+use super::state::Phase;
+use crate::Storage;
+use persistence::aof::folder::{Folder, Marker};
+use persistence::aof::manifest::Manifest;
+use persistence::aof::repair::side_file_of;
+use persistence::disk::Disk;
+use persistence::rdb::crc64::crc64;
+use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+/// Bytes at each end of a snapshot that tell it from others. The beginning has its time, and the end its checksum.
+const END_BYTES: u64 = 256;
+
+/// A line that describes this snapshot, also in a copy of the directory. None if there is no snapshot.
+fn fingerprint(disk: &dyn Disk, snapshot: &Path) -> Option<String> {
+    let size = disk.size(snapshot).ok().filter(|size| *size > 0)?;
+    let mut ends = Vec::new();
+    for start in [0, size.saturating_sub(END_BYTES)] {
+        let file = disk.open_at(snapshot, start).ok()?;
+        file.take(END_BYTES).read_to_end(&mut ends).ok()?;
+    }
+    let (name, checksum) = (snapshot.display(), crc64(0, &ends));
+    Some(format!("{name} {size} {checksum:016x}\n"))
+}
+
+/// True if the folder has gone on from this snapshot.
+pub(crate) fn is_outdated(disk: &dyn Disk, folder: &Folder, snapshot: &Path) -> bool {
+    let recorded = disk.open(&folder.outdated_snapshot_path());
+    let recorded = recorded.and_then(io::read_to_string);
+    recorded.is_ok_and(|recorded| Some(recorded) == fingerprint(disk, snapshot))
+}
+
+/// True if the snapshot was put in its place after the folder had recorded it, as a restored backup is.
+pub(crate) fn is_restored(folder: &Folder, snapshot: &Path) -> bool {
+    let changed = |path: &Path| {
+        path.metadata()
+            .ok()
+            .map(|file| (file.ctime(), file.ctime_nsec()))
+    };
+    changed(snapshot) > changed(&folder.outdated_snapshot_path())
+}
+
+/// True if a listed file was modified after the snapshot. That is only a hint.
+pub(crate) fn seems_newer(folder: &Folder, manifest: &Manifest, snapshot: &Path) -> bool {
+    let modified = |path: &Path| path.metadata().and_then(|file| file.modified()).ok();
+    let mut files = manifest.files();
+    files.any(|file| modified(&folder.file(&file.name)) > modified(snapshot))
+}
+
+/// Records that the folder has all that the snapshot has, if there is a snapshot.
+pub(super) fn outdate(disk: &dyn Disk, folder: &Folder, snapshot: &Path) {
+    let Some(line) = fingerprint(disk, snapshot) else {
+        return;
+    };
+    // Without this record a start only follows `appendonly`, and warns. That is worth neither a sync nor a message.
+    let file = disk.create(&folder.outdated_snapshot_path());
+    let _ = file.and_then(|mut file| file.write(line.as_bytes()));
+}
+
+/// Records that the folder is abandoned.
+pub(crate) fn abandon(disk: &dyn Disk, folder: &Folder) {
+    if let Err(error) = folder.set_marker(disk, Marker::Abandoned) {
+        let path = folder.path().display();
+        tracing::warn!(file = %path, "Can't mark the append-only folder {path} as abandoned: {error}. Move it away, or a start may load its old data");
+    }
+}
+
+/// Records that the folder gets all writes again.
+pub(super) fn resume(disk: &dyn Disk, folder: &Folder) {
+    if let Err(error) = folder.remove_marker(disk, Marker::Abandoned) {
+        let path = folder.path().display();
+        tracing::warn!(file = %path, "Can't mark the append-only folder {path} as in use: {error}. Delete its file that ends in .abandoned");
+    }
+}
+
+/// Records what a snapshot that was just saved means for the folder. No write follows a snapshot that `is_last`.
+pub(crate) fn note_snapshot(storage: &Storage, snapshot: &Path, is_last: bool) {
+    let (disk, state) = (&*storage.disk, &storage.append_only);
+    match state.phase() {
+        Phase::On if !is_last => outdate(disk, &super::load::folder(&state.settings()), snapshot),
+        Phase::On | Phase::Beginning => {}
+        Phase::Off => {
+            let folder = state.to_abandon.lock().clone();
+            // Another server may have begun to append meanwhile.
+            if let Some(folder) = folder
+                && let Ok(Some(_lock)) = folder.lock(disk)
+            {
+                abandon(disk, &folder);
+            }
+        }
+    }
+}
+
+/// Gives a file that a start passes over a second name, as it is going to be replaced. Only an operator may delete stored data.
+pub(crate) fn keep_file(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    // An earlier start has kept it.
+    if path.metadata().is_ok_and(|file| file.nlink() > 1) {
+        return Ok(());
+    }
+    let side_file = side_file_of(disk, path);
+    match disk.link(path, &side_file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        linked => linked.or_else(|_| super::start::copy(disk, path, &side_file))?,
+    }
+    let (path, side_file) = (path.display(), side_file.display());
+    tracing::warn!(file = %side_file, "{path} is outdated and not loaded. It is kept as {side_file}");
+    Ok(())
+}
