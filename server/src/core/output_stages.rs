@@ -26,10 +26,11 @@ impl ServerCore {
         let disk_wait = self.log.disk_wait(&self.context);
         let awaits_replicas = self.replication.holds_output(&self.context);
         if disk_wait.is_none() && !awaits_replicas {
-            return self.collect_output(act);
+            return self.collect_output(act, |_| ());
         }
         let mut outputs = Vec::new();
-        self.collect_output(|output| outputs.push(output));
+        let mut writers = Vec::new();
+        self.collect_output(|output| outputs.push(output), |conn| writers.push(conn));
         if awaits_replicas {
             let context = &mut self.context;
             for conn in self.replication.hold_unconfirmed(context, &mut outputs) {
@@ -41,18 +42,24 @@ impl ServerCore {
             self.sessions.departures.look_again();
             act(output);
         };
-        match disk_wait {
-            Some(wait) => self.log.hold_until(&self.context, wait, outputs, act),
-            None => outputs.into_iter().for_each(&mut act),
+        let Some(wait) = disk_wait else {
+            return outputs.into_iter().for_each(&mut act);
+        };
+        for conn in self
+            .log
+            .hold_until(&self.context, wait, outputs, writers, act)
+        {
+            self.closed(conn);
         }
     }
 
     /// Passes the output that leaves stages 1 and 2 to `act`, and closes the clients that exceed their output limit.
-    fn collect_output(&mut self, mut act: impl FnMut(Output)) {
+    /// `note_writer` gets the connections whose output answers a write.
+    fn collect_output(&mut self, mut act: impl FnMut(Output), note_writer: impl FnMut(ConnId)) {
         let (context, batching) = (&mut self.context, &mut self.pubsub.batching);
         context.outgoing.output.drain(..).for_each(&mut act);
         end_delays(context, batching);
-        for conn in take_replies(context, batching, &mut act) {
+        for conn in take_replies(context, batching, &mut act, note_writer) {
             self.closed(conn);
             act(Output::Close(conn));
         }
@@ -83,6 +90,7 @@ fn take_replies(
     context: &mut CoreContext,
     batching: &mut Batching,
     act: &mut impl FnMut(Output),
+    mut note_writer: impl FnMut(ConnId),
 ) -> Vec<ConnId> {
     let (outgoing, counts) = (&mut context.outgoing, &mut context.statistics.counts);
     let limits = &context.settings.memory.client_output_buffer_limit;
@@ -123,6 +131,11 @@ fn take_replies(
                 counts.output_buffer_limit_disconnections += 1;
                 over_limit.push(conn);
                 continue;
+            }
+            if connection.replication.awaits_logged_write {
+                note_writer(conn);
+                connection.replication.awaits_logged_write =
+                    !connection.pipeline.is_idle() || connection.transaction.is_open();
             }
             if !full.is_empty() {
                 let boxed = full.into_iter().map(Box::new);

@@ -9,6 +9,7 @@
 use super::core_state::CoreLog;
 use super::journaling;
 use super::shipping::waits_for_disk;
+use super::unlogged::refuse_writers;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use engine::order::{LogPosition, Stamp};
@@ -25,6 +26,8 @@ pub struct Held {
     /// Clients that are answered in this tick during a slow script. Their replies report no data, unless it ends meanwhile.
     exempt: Vec<ConnId>,
     away: Away,
+    /// True if the file had failed at the end of the last tick. Writes are refused then.
+    has_file_failed: bool,
 }
 
 /// The condition for which the output of the current tick waits.
@@ -42,6 +45,8 @@ struct Tick {
     /// Horizon that the journal must have first.
     horizon: Stamp,
     outputs: Vec<Output>,
+    /// The connections among them whose output answers a write.
+    writers: Vec<ConnId>,
 }
 
 /// Clients that the last sync released, and that have not sent anything since.
@@ -71,6 +76,12 @@ impl Held {
 }
 
 impl CoreLog {
+    /// False while the file refuses writes. A command that may write and runs all the same, such as a script, only reads.
+    #[inline]
+    pub(crate) fn may_log_writes(&self) -> bool {
+        !self.held.has_file_failed
+    }
+
     /// Returns None if the output of this tick can leave at once. Otherwise it has to pass [`Self::hold_until`].
     #[inline]
     pub(crate) fn disk_wait(&mut self, context: &CoreContext) -> Option<DiskWait> {
@@ -79,13 +90,15 @@ impl CoreLog {
             return None;
         }
         let state = &context.process.storage.append_only;
+        self.held.has_file_failed = state.has_failed();
         let sync = waits_for_disk(context).then(|| state.progress.reach());
         let horizon = self.journaling.needed();
         let mut exempt = std::mem::take(&mut self.held.exempt);
         exempt.retain(|_| context.process.scripting.busy.origin().is_some());
         let is_safe = self.held.ticks.is_empty()
             && sync.is_none_or(|reach| reach.is_safe())
-            && self.journaling.may_release(horizon, state);
+            && self.journaling.may_release(horizon, state)
+            && (!state.has_failed() || state.journal.covers(horizon));
         (!is_safe).then_some(DiskWait {
             sync,
             horizon,
@@ -93,14 +106,17 @@ impl CoreLog {
         })
     }
 
-    /// Holds the output of this tick, and passes all output that is safe by now to `act`.
+    /// Holds the output of this tick, and passes all output that is safe by now to `act`. `writers` get replies to
+    /// writes in this tick. Returns the connections that are closed, as the disk has refused their writes.
     pub(crate) fn hold_until(
         &mut self,
         context: &CoreContext,
         wait: DiskWait,
         mut outputs: Vec<Output>,
+        mut writers: Vec<ConnId>,
         mut act: impl FnMut(Output),
-    ) {
+    ) -> Vec<ConnId> {
+        writers.retain(|conn| !wait.exempt.contains(conn));
         let exempt = outputs.extract_if(.., |output| wait.exempt.contains(&output.conn()));
         exempt.for_each(&mut act);
         if !outputs.is_empty() {
@@ -108,6 +124,7 @@ impl CoreLog {
                 shipped: wait.sync.and_then(|reach| reach.shipped),
                 horizon: wait.horizon,
                 outputs,
+                writers,
             });
         }
         let state = &context.process.storage.append_only;
@@ -117,9 +134,17 @@ impl CoreLog {
         };
         let ready = self.held.ticks.iter().take_while(is_ready).count();
         let mut clients = 0;
-        for output in self.held.ticks.drain(..ready).flat_map(|tick| tick.outputs) {
-            clients += u32::from(matches!(output, Output::Send(..)));
-            act(output);
+        let mut refused = Vec::new();
+        for mut tick in self.held.ticks.drain(..ready) {
+            if !tick.writers.is_empty() && state.has_failed() && !state.journal.covers(tick.horizon)
+            {
+                refuse_writers(context, &tick.writers, &mut tick.outputs);
+                refused.append(&mut tick.writers);
+            }
+            for output in tick.outputs {
+                clients += u32::from(matches!(output, Output::Send(..)));
+                act(output);
+            }
         }
         if self.held.ticks.is_empty() {
             self.journaling.stop_waiting(state);
@@ -127,6 +152,7 @@ impl CoreLog {
         if wait.sync.is_some() {
             self.await_sync(context, clients);
         }
+        refused
     }
 
     /// Requests the sync for which the oldest held output waits. `clients` is the number of replies that have just left.

@@ -240,7 +240,7 @@ impl Journaling {
             return false;
         }
         if !state.journal.covers(needed) {
-            // Redis also replies if the write to its file fails, and refuses later writes.
+            // Reads go on while the disk fails. The writers get an error, see `unlogged`.
             return state.has_failed();
         }
         if is_new {

@@ -13,6 +13,7 @@ pub mod held_output;
 pub(crate) mod journaling;
 pub mod replay;
 pub mod shipping;
+mod unlogged;
 
 use crate::core::modules::Module;
 

@@ -22,6 +22,8 @@ pub(crate) struct ClientReplication {
     pub(super) written: Written,
     /// Period as primary in which the client has begun a write whose reply has to wait for replicas.
     pub(super) unconfirmed: Option<ReignNumber>,
+    /// True while the client awaits the reply to a command that may write, and that began while the AOF worked.
+    pub(crate) awaits_logged_write: bool,
     /// Replication state, if the client is a replica or is about to become one.
     pub(super) replica: Option<Box<ReplicaLink>>,
     /// True if this describes the link to the primary, which CLIENT LIST shows as a client.
@@ -33,6 +35,7 @@ impl Default for ClientReplication {
         ClientReplication {
             written: Written::Nothing,
             unconfirmed: None,
+            awaits_logged_write: false,
             replica: None,
             is_primary: false,
         }

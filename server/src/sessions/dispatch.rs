@@ -63,6 +63,7 @@ impl ServerCore {
         }
         if row.flags.intersects(WRITES) {
             connection.replication.note_write();
+            connection.replication.awaits_logged_write |= self.log.may_log_writes();
         }
         if connection.transaction.is_open() && !leaves_queue(row) {
             return queue_command(self, connection, prepared, args, muted);

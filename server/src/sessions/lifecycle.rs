@@ -58,6 +58,21 @@ impl CoreContext {
         self.act(Output::CloseAfterSend(conn));
     }
 
+    /// The output that sends `conn` an error in place of its replies, and closes it. `error` is a line without its prefix.
+    pub(crate) fn last_error(
+        &self,
+        conn: ConnId,
+        error: &[u8],
+    ) -> impl Iterator<Item = Output> + use<> {
+        let client = self.connections.get(conn);
+        let is_memcached = client.is_some_and(|client| client.memcached.is_some());
+        let prefix = if is_memcached { "SERVER_ERROR " } else { "-" };
+        // On a link of `plain-port` the error could reach another client, which has only read.
+        let is_link = client.is_some_and(|client| client.forwarding.is_link());
+        let send = (!is_link).then(|| Output::Send(conn, [prefix.as_bytes(), error].concat()));
+        send.into_iter().chain([Output::CloseAfterSend(conn)])
+    }
+
     /// Closes `conn` as soon as its pending replies are sent.
     pub(crate) fn close_after_reply(&mut self, conn: ConnId) {
         if let Some(mut connection) = self.connections.take(conn) {

@@ -126,6 +126,7 @@ impl ServerCore {
         }
         if flags.intersects(WRITES) {
             connection.replication.note_write();
+            connection.replication.awaits_logged_write |= self.log.may_log_writes();
         }
     }
 

@@ -416,11 +416,27 @@ fn a_full_disk_blocks_writes_until_there_is_space() {
         let server = Server::with_file_limit(FULL, 2, &options);
         let mut client = Client::connect(server.address()).expect("the server accepts connections");
         let (written, refused) = fill_up(&mut client);
+        // There is no room for a journal, so a kill would lose the write that the disk has refused.
+        let refused = refused.expect("the server answers");
+        assert!(refused.starts_with("UNCONFIRMED "), "{refused}");
+        let mut client = Client::connect(server.address()).expect("the server accepts connections");
+        let (_, refused) = fill_up(&mut client);
         let refused = refused.expect("the server answers");
         assert!(
             refused.starts_with("MISCONF Errors writing to the AOF file: "),
             "{refused}"
         );
+        let written = written + 1;
+        let read = say(
+            &mut client,
+            &[
+                b"EVAL",
+                b"return redis.call('LLEN', KEYS[1])",
+                b"1",
+                b"list",
+            ],
+        );
+        assert_eq!(read.number(), Some(written));
         server.lift_file_limit();
         wait_for(&mut client, "aof_last_write_status:ok");
         assert_eq!(

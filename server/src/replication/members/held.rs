@@ -128,15 +128,7 @@ impl CoreReplication {
             if let Some(client) = context.connections.get(*conn) {
                 tracing::info!(client = client.id, peer = %client.socket.peer, "Client {} is closed, as no replica has confirmed its write", client.identity().logged());
             }
-            // On a link of `plain-port` the error could reach another client, which has only read.
-            let client = context.connections.get(*conn);
-            if !client.is_some_and(|client| client.forwarding.is_link()) {
-                let is_memcached = client.is_some_and(|client| client.memcached.is_some());
-                let prefix = if is_memcached { "SERVER_ERROR " } else { "-" };
-                let error = [prefix.as_bytes(), UNCONFIRMED].concat();
-                outputs.push(Output::Send(*conn, error));
-            }
-            outputs.push(Output::CloseAfterSend(*conn));
+            outputs.extend(context.last_error(*conn, UNCONFIRMED));
         }
         failed
     }

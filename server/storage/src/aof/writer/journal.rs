@@ -52,13 +52,19 @@ impl Writer {
         }
     }
 
-    /// Stops using a journal whose file system has failed. The file must have all pending writes.
+    /// Stops using a journal whose file system has failed. Its file stays until the AOF has all pending writes.
     pub(super) fn drop_failed_journal(&mut self) {
-        if self.journal.as_ref().is_some_and(|it| it.has_failed()) {
+        if !self.journal.as_ref().is_some_and(|it| it.has_failed()) {
+            return;
+        }
+        if self.storage.append_only.journal.current().is_some() {
+            self.storage.append_only.journal.replace(None);
             tracing::warn!(
                 file = %self.appender.folder().journal_path().display(), "The journal {} can't be written. Replies to writes are slower until a restart, or until appendonly is turned off and on",
                 self.appender.folder().journal_path().display()
             );
+        }
+        if self.pending.is_empty() {
             self.close_journal();
         }
     }

@@ -36,6 +36,7 @@ impl Writer {
                 && let Err(error) = self.write()
             {
                 let is_first = self.failed_at.replace(Instant::now()).is_none();
+                self.drop_failed_journal();
                 return self.refused(Step::Write, is_first, &error);
             }
             self.note_successful_write();
