@@ -3,11 +3,13 @@
 //! | `appendonly` | append-only folder | snapshot | loaded |
 //! |---|---|---|---|
 //! | yes | in use | | the folder, which is appended to |
-//! | yes | [abandoned](crate::aof::succession) | outdated, or none | the folder, which is appended to |
+//! | yes | abandoned | outdated, or none | the folder, which is appended to |
 //! | yes | abandoned, or none | not outdated | the snapshot, which becomes the folder's first base |
 //! | no | in use | outdated | the folder; nothing is appended |
 //! | no | in use | none | the same, if there are save points |
 //! | no | any other case | | the snapshot, if there is one |
+//!
+//! `aof/succession.rs` says when a folder is abandoned, and a snapshot outdated.
 //!
 //! Several servers can share a folder if their `appendfilename` differs. A second server that appends to the same files would
 //! damage them, so it does not start.
