@@ -117,10 +117,17 @@ impl RunningCores {
     /// Waits for the shutdown, and completes the AOF.
     ///
     /// # Errors
-    /// A core has failed.
+    /// A core has failed, or the disk may lack a part of the AOF.
     pub fn join(self, process: &Process) -> Result<(), String> {
         let ended = self.0.join().map_err(|error| error.to_string());
         process.storage.append_only.finish();
+        if process.storage.append_only.report().needs_base {
+            // A member must not record a clean stop, which would let it vote as if it had all its writes.
+            return Err(
+                "An fsync of the AOF has failed, so the disk may lack acknowledged writes"
+                    .to_owned(),
+            );
+        }
         record_stop(&process.storage);
         ended
     }
@@ -152,6 +159,11 @@ fn core_spec(cores: u16, settings: &Settings) -> Result<CoreSpec, String> {
         CoreSpec::new(cores).map_err(|error| format!("Can't prepare the cores: {error}"))?;
     spec.net.keepalive = settings.network.keepalive();
     spec.net.warn = |line| tracing::warn!("{line}");
+    // A load or a shutdown would wait for that core. The journal has the acknowledged writes, as after a kill.
+    spec.on_failure = |error| {
+        tracing::warn!("The server can't go on, as {error}");
+        std::process::exit(1);
+    };
     spec.backend = match settings.threads.io_backend {
         IoBackend::Auto => Backend::Auto,
         IoBackend::IoUring => Backend::Only(NetDriver::IoUring),

@@ -3,6 +3,7 @@
 //! Each iteration of the loop is a turn of the sockets (submit, reap, events) followed by the task's tick. A core whose task
 //! parks sleeps until an event of a socket, a message of another core, or the task's deadline.
 
+use super::address_space;
 use super::allocator;
 use super::lending::{Owner, Peers};
 use super::net::{ConnId, Net, NetConfig, NetDriver, NetEvent, NetOps, Wait};
@@ -102,6 +103,8 @@ pub struct CoreSpec {
     pub processors: Vec<usize>,
     /// Number of empty turns before a core sleeps.
     pub spin: u32,
+    /// Called on the thread of a running core that has failed. Whoever waits for that core would wait for ever.
+    pub on_failure: fn(&CoreError),
 }
 
 impl CoreSpec {
@@ -113,12 +116,20 @@ impl CoreSpec {
         let wakers = (0..cores.max(1))
             .map(|_| Waker::new())
             .collect::<Result<Vec<_>, _>>()?;
+        let mut net = NetConfig::default();
+        let affordable =
+            address_space::room_for_buffers() / (wakers.len() * net.buffer_bytes) as u64;
+        net.buffers_most = 1
+            << affordable
+                .clamp(net.buffers_first.into(), net.buffers_most.into())
+                .ilog2();
         Ok(CoreSpec {
             wakers: wakers.into(),
-            net: NetConfig::default(),
+            net,
             backend: Backend::Auto,
             processors: Vec::new(),
             spin: 2,
+            on_failure: |_| {},
         })
     }
 
@@ -356,6 +367,11 @@ impl CoreThread {
                 cause,
             })
         });
+        if let Err(error) = &ended
+            && self.starting.load(Ordering::Acquire) == 0
+        {
+            (self.spec.on_failure)(error);
+        }
         // The receiver is gone if the handles were dropped.
         let _ = self.news.send(News::Ended(ended));
     }
@@ -475,6 +491,7 @@ impl<T: CoreTask> EventLoop<'_, T> {
                 0
             };
             let now = Instant::now();
+            self.net.note_end_of_turn(now);
             let before = std::mem::replace(&mut self.now, now);
             if now >= next_release {
                 self.net.release_unused();

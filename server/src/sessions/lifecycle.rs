@@ -58,6 +58,21 @@ impl CoreContext {
         self.act(Output::CloseAfterSend(conn));
     }
 
+    /// The output that sends `conn` an error in place of its replies, and closes it. `error` is a line without its prefix.
+    pub(crate) fn last_error(
+        &self,
+        conn: ConnId,
+        error: &[u8],
+    ) -> impl Iterator<Item = Output> + use<> {
+        let client = self.connections.get(conn);
+        let is_memcached = client.is_some_and(|client| client.memcached.is_some());
+        let prefix = if is_memcached { "SERVER_ERROR " } else { "-" };
+        // On a link of `plain-port` the error could reach another client, which has only read.
+        let is_link = client.is_some_and(|client| client.forwarding.is_link());
+        let send = (!is_link).then(|| Output::Send(conn, [prefix.as_bytes(), error].concat()));
+        send.into_iter().chain([Output::CloseAfterSend(conn)])
+    }
+
     /// Closes `conn` as soon as its pending replies are sent.
     pub(crate) fn close_after_reply(&mut self, conn: ConnId) {
         if let Some(mut connection) = self.connections.take(conn) {
@@ -150,7 +165,8 @@ impl CoreSessions {
             context.act(Output::ResumeReceive(conn));
         }
         let limit = Duration::from_secs(context.settings.network.timeout.into());
-        if !limit.is_zero() && context.steady.since(self.longest_silence_since) > limit {
+        let longest_silence = context.clock.heard_until.since(self.longest_silence_since);
+        if !limit.is_zero() && longest_silence > limit {
             self.close_silent_clients(context, limit);
         }
     }
@@ -166,7 +182,7 @@ impl CoreSessions {
             self.longest_silence_since = self
                 .longest_silence_since
                 .min(connection.socket.last_active);
-            if connection.idle(context.steady) > limit {
+            if connection.idle(context.clock.heard_until) > limit {
                 tracing::debug!(client = connection.id, peer = %connection.socket.peer, "Closing idle client: {}", connection.identity().logged());
                 // Redis would have run the commands that wait here until their client reads.
                 timed_out.push(if connection.has_to_read() {

@@ -6,6 +6,7 @@
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::replication::core_state::CoreReplication;
+use crate::replication::primary::heartbeat::replicas_heard_until;
 use engine::order::LogPosition;
 use engine::ordered::{OrderedMap, OrderedSet};
 use engine::time::SteadyMillis;
@@ -127,15 +128,7 @@ impl CoreReplication {
             if let Some(client) = context.connections.get(*conn) {
                 tracing::info!(client = client.id, peer = %client.socket.peer, "Client {} is closed, as no replica has confirmed its write", client.identity().logged());
             }
-            // On a link of `plain-port` the error could reach another client, which has only read.
-            let client = context.connections.get(*conn);
-            if !client.is_some_and(|client| client.forwarding.is_link()) {
-                let is_memcached = client.is_some_and(|client| client.memcached.is_some());
-                let prefix = if is_memcached { "SERVER_ERROR " } else { "-" };
-                let error = [prefix.as_bytes(), UNCONFIRMED].concat();
-                outputs.push(Output::Send(*conn, error));
-            }
-            outputs.push(Output::CloseAfterSend(*conn));
+            outputs.extend(context.last_error(*conn, UNCONFIRMED));
         }
         failed
     }
@@ -167,12 +160,13 @@ impl CoreReplication {
             return OrderedSet::new();
         }
         let timeout = i64::from(context.settings.replication.replicas_before_reply_timeout);
-        let (me, now) = (context.me(), context.steady);
+        let me = context.me();
+        let heard_until = replicas_heard_until(context);
         let mut state = context.process.replication.members.lock();
         let fate = |held: &Held| {
             let reign = state.reign.as_ref();
             match reign.map_or(Fate::Failed, |it| it.fate(held.reign, held.shipped)) {
-                Fate::Open if now.0 - held.since.0 >= timeout => Fate::Failed,
+                Fate::Open if heard_until.0 - held.since.0 >= timeout => Fate::Failed,
                 fate => fate,
             }
         };

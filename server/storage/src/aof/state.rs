@@ -18,6 +18,7 @@ use replication::excerpt::Excerpt;
 use replication::restart::Label;
 use runtime::clock::Instant;
 use runtime::thread::{Condvar, Thread};
+use std::io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
@@ -61,6 +62,8 @@ pub struct AppendOnlyState {
     takes_log: AtomicBool,
     /// Replay of an append-only file.
     pub replay: Replay,
+    /// A folder that was not continued at the start, and that the next snapshot leaves behind.
+    pub(crate) to_abandon: Mutex<Option<Folder>>,
     /// Lock that keeps other servers from appending to the same files.
     lock: Mutex<Option<FilesLock>>,
 }
@@ -104,6 +107,8 @@ pub struct Report {
     pub rewriting: Option<Instant>,
     /// True if a rewrite begins as soon as no other snapshot is under way.
     pub is_scheduled: bool,
+    /// True from a failed sync until a new base has replaced that file. No write becomes durable meanwhile.
+    pub needs_base: bool,
     /// Duration of the last rewrite.
     pub last_rewrite: Option<Duration>,
     /// True if the last rewrite failed.
@@ -145,8 +150,12 @@ impl Report {
         self.put_off = None;
     }
 
-    /// True if a due rewrite may begin, and false while automatic rewrites pause. Logs the pause once.
+    /// True if a due rewrite may begin, and false while automatic rewrites pause or syncs fail. Logs the pause once.
     pub fn may_retry(&mut self) -> bool {
+        // Attempts on a disk that still fails would only earn the pause, and so delay the base that is needed.
+        if self.needs_base && self.error.is_some() && self.phase == Phase::On {
+            return false;
+        }
         let Some(put_off) = self.put_off.as_mut().filter(|it| it.until > Instant::now()) else {
             return true;
         };
@@ -241,7 +250,7 @@ impl AppendOnlyState {
     }
 
     /// Locks the folder's files against other servers, unless they are locked already or the folder does not exist yet. Errors:
-    /// another server appends to them.
+    /// another server appends to them, or nothing would keep it from that.
     pub(crate) fn hold_folder(&self, disk: &dyn Disk, folder: &Folder) -> Result<(), String> {
         let mut lock = self.lock.lock();
         let is_held = |lock: &FilesLock| !lock.is_lost(folder.path());
@@ -263,8 +272,19 @@ impl AppendOnlyState {
                     *lock = held;
                     return Ok(());
                 }
-                // The folder does not exist yet, or its file system does not support locks.
-                Err(_) => return Ok(()),
+                // No file in the folder can be used either, which the caller's next step reports or mends.
+                Err(error)
+                    if matches!(error.kind(), NotFound | NotADirectory | PermissionDenied) =>
+                {
+                    return Ok(());
+                }
+                Err(error) => {
+                    return Err(format!(
+                        "Can't lock the append-only folder {}: {error}. Two servers could append to the same file. Put `dir` on a file \
+                         system with locks, or mount NFS with `nolock` if no other machine uses the folder",
+                        folder.path().display()
+                    ));
+                }
             }
         }
     }

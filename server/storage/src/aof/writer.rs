@@ -10,6 +10,7 @@ mod writing;
 
 use crate::Storage;
 use crate::aof::orders::{Increment, Order};
+use crate::aof::succession;
 use crate::aof::writer::group_commit::GroupCommit;
 use crate::log::pressure;
 use crate::log::pressure::Speed;
@@ -417,7 +418,13 @@ impl Writer {
             Ok((name, is_new)) => {
                 let how = if is_new { "Creating" } else { "Opening" };
                 tracing::info!(file = %name, "{how} AOF incr file {name} on server start");
+                if self.appender.needs_base() {
+                    tracing::warn!(
+                        file = %name, "An fsync of the AOF failed before this start. If the machine has restarted since, the last values in it may be damaged. A new base is written"
+                    );
+                }
                 self.is_open = true;
+                self.record_use();
                 self.open_journal();
                 self.storage.append_only.report().base_size = self.appender.size();
             }
@@ -425,6 +432,17 @@ impl Writer {
                 tracing::warn!(file = %self.file(), "Can't open the append-only file {}: {error}", self.file());
                 std::process::exit(1);
             }
+        }
+    }
+
+    /// Records in the folder that its files have all data, and whether later writes are appended to them.
+    fn record_use(&self) {
+        let (disk, folder) = (&*self.storage.disk, self.appender.folder());
+        succession::outdate(disk, folder, self.settings().snapshot.dbfilename.as_path());
+        if self.appender.is_open() {
+            succession::resume(disk, folder);
+        } else {
+            succession::abandon(disk, folder);
         }
     }
 
@@ -441,6 +459,10 @@ impl Writer {
     }
 
     fn close(&mut self) {
+        // The file is also closed for a full sync, after which it goes on.
+        if self.appender.listed_position().is_some() && !self.settings().append_only.appendonly {
+            succession::abandon(&*self.storage.disk, self.appender.folder());
+        }
         self.write_pending();
         self.await_sync();
         self.end_label();
@@ -472,6 +494,7 @@ impl Writer {
     fn end(&mut self, done: Sender<()>) {
         self.write_pending();
         self.sync();
+        self.report();
         // After a failed write the next start completes the file.
         if self.pending.is_empty() {
             self.close_journal();
@@ -488,7 +511,12 @@ impl Writer {
     }
 
     fn report(&self) {
-        self.storage.append_only.report().size = self.appender.size();
+        let mut report = self.storage.append_only.report();
+        report.size = self.appender.size();
+        let needs_base = self.is_open && self.appender.needs_base();
+        report.is_scheduled |= needs_base && !report.needs_base;
+        report.needs_base = needs_base;
+        drop(report);
         self.storage.threads.allocations.note_thread();
     }
 }

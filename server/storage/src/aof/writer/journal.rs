@@ -4,6 +4,7 @@
 
 use crate::aof::writer::Writer;
 use persistence::aof::journal::{Checkpoint, Journal};
+use runtime::address_space::room_for_buffers;
 
 /// The journal needs up to this many bytes for one byte of the log, with the shortest commands and partly used segments.
 const OVERHEAD: u64 = 4;
@@ -16,7 +17,14 @@ impl Writer {
             return;
         }
         let (state, folder) = (&self.storage.append_only, self.appender.folder());
-        let create = |()| Journal::create(&*self.storage.disk, folder, self.storage.threads.cores);
+        let create = |()| {
+            Journal::create(
+                &*self.storage.disk,
+                folder,
+                self.storage.threads.cores,
+                room_for_buffers(),
+            )
+        };
         match self.hold_folder().and_then(create) {
             Ok(journal) => {
                 state.pressure.set_ceiling(journal.capacity() / OVERHEAD);
@@ -44,13 +52,19 @@ impl Writer {
         }
     }
 
-    /// Stops using a journal whose file system has failed. The file must have all pending writes.
+    /// Stops using a journal whose file system has failed. Its file stays until the AOF has all pending writes.
     pub(super) fn drop_failed_journal(&mut self) {
-        if self.journal.as_ref().is_some_and(|it| it.has_failed()) {
+        if !self.journal.as_ref().is_some_and(|it| it.has_failed()) {
+            return;
+        }
+        if self.storage.append_only.journal.current().is_some() {
+            self.storage.append_only.journal.replace(None);
             tracing::warn!(
                 file = %self.appender.folder().journal_path().display(), "The journal {} can't be written. Replies to writes are slower until a restart, or until appendonly is turned off and on",
                 self.appender.folder().journal_path().display()
             );
+        }
+        if self.pending.is_empty() {
             self.close_journal();
         }
     }
