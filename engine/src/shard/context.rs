@@ -203,13 +203,41 @@ impl<'a> ShardContext<'a> {
         &self.shard.limits
     }
 
-    /// For a short command that makes a large value; see [`Shard::check_fit`].
+    /// For a short command that makes a value of this size in a cache. `present` gives the part that the command does not add out of
+    /// nothing: what the key or the request already has.
     ///
     /// # Errors
-    /// A value of this size can never fit into `maxmemory`.
+    /// The value can never fit, or the rest is more than [`Shard::room_in_cache`].
     #[inline]
-    pub fn check_fit(&self, bytes: usize) -> Result<(), CommandError> {
-        self.shard.check_fit(self.caller, bytes)
+    pub fn check_fit(
+        &mut self,
+        bytes: usize,
+        present: impl FnOnce(&mut Self) -> usize,
+    ) -> Result<(), CommandError> {
+        if !self.shard.is_large_for_cache(self.caller, bytes) {
+            return Ok(());
+        }
+        let room = self.shard.room_in_cache() as usize;
+        if bytes > room
+            && (self.shard.can_never_fit(bytes) || bytes.saturating_sub(present(self)) > room)
+        {
+            return Err(super::eviction::OUT_OF_MEMORY.clone());
+        }
+        Ok(())
+    }
+
+    /// [`ShardContext::check_fit`] for a command that makes the string at `key` at least this long.
+    ///
+    /// # Errors
+    /// The string does not fit.
+    #[inline]
+    pub fn check_string_fit(&mut self, key: &[u8], len: usize) -> Result<(), CommandError> {
+        self.check_fit(len, |context| {
+            match context.peek(key).map(|entry| entry.value()) {
+                Some(ValueRef::String(string)) => string.len(),
+                _ => 0,
+            }
+        })
     }
 
     /// The random number generator.

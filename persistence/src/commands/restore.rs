@@ -221,10 +221,11 @@ fn restore(
     let expiry = options.expiry(args.at(2), now)?;
     let restored = read(context, args.at(3))?;
     // A payload may be far smaller than its value.
-    context.check_fit(match restored.value.as_ref() {
+    let bytes = match restored.value.as_ref() {
         ValueRef::String(string) => string.len(),
         collection => collection.collection_bytes(),
-    })?;
+    };
+    context.check_fit(bytes, |_| args.at(3).len())?;
     if let (Value::Json(_), [_, stored @ ..]) = (&restored.value, args.at(3))
         && let Some(warning) = crate::rdb::values::stored_rounding(key, ValueType::Module, stored)
     {

@@ -287,5 +287,15 @@ fn a_short_command_does_not_empty_the_cache_for_a_value_that_can_never_fit() {
             "{command}"
         );
     }
+    // These would fit only in place of nearly all keys.
+    let limit = count(&mut client, "memory", "maxmemory");
+    let free = limit - count(&mut client, "memory", "used_memory_data");
+    for command in [
+        format!("SETRANGE large {free} x"),
+        format!("CMS.INITBYDIM large {} 1", free / 4),
+    ] {
+        let reply = ask(&mut client, &command);
+        assert!(matches!(reply, Reply::Error(_)), "{command}");
+    }
     assert_eq!(ask(&mut client, "DBSIZE"), Reply::Integer(1000));
 }

@@ -56,7 +56,7 @@ fn setbit(
             ));
         }
     };
-    context.check_fit(offset.byte())?;
+    context.check_string_fit(key, offset.byte())?;
     if let Some(mut string) = context.edit_string(key)? {
         let exists = offset.byte() < string.get().len();
         let byte = &mut string.part_mut(offset.byte()..offset.byte() + 1)[0];

@@ -96,7 +96,7 @@ fn bitfield(
     if needed == 0 {
         return read(context, args.at(1), &operations, reply);
     }
-    context.check_fit(needed)?;
+    context.check_string_fit(args.at(1), needed)?;
     if let Some(mut string) = context.edit_string(args.at(1))? {
         let grows = string.get().len() < needed;
         if grows {

@@ -60,7 +60,7 @@ fn room_in_memory(context: &mut ShardContext<'_>, max_bytes: u64) -> usize {
             .available_memory
             .saturating_sub(shard.used_memory())
     } else if shard.evicts() {
-        limit.saturating_sub(shard.all_protected_bytes())
+        shard.room_in_cache()
     } else {
         limit.saturating_sub(shard.used_memory())
     };

@@ -47,7 +47,7 @@ fn setrange(
         .map_err(|_| CommandError::new("ERR offset is out of range"))?;
     let limits = *context.limits();
     if !patch.is_empty() && offset <= limits.max_bulk {
-        context.check_fit(offset as usize + patch.len())?;
+        context.check_string_fit(key, offset as usize + patch.len())?;
     }
     if let Some(mut string) = context.edit_string(key)? {
         if patch.is_empty() {

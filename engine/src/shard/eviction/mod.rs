@@ -33,7 +33,6 @@ pub use protection::{OUT_OF_MEMORY, ProtectedFigures};
 use super::Shard;
 use super::compression::Backlog;
 use super::context::Caller;
-use crate::command::error::CommandError;
 use crate::keyspace::database::{CensusRule, Database};
 use crate::keyspace::key::Key;
 use crate::keyspace::protection::Protection;
@@ -230,16 +229,23 @@ impl Shard {
             && bytes as u64 + self.eviction.ledger.reserve() > self.limits.max_memory
     }
 
-    /// Refuses a client's write that would make a value of this size, if that value would evict all other keys and then itself.
-    ///
-    /// # Errors
-    /// The value can never fit.
+    /// Bytes of a cache that one short command may take: those that are free, or half of what eviction can free. So a wrong digit in
+    /// a capacity or an offset does not empty the cache.
+    pub fn room_in_cache(&self) -> u64 {
+        let ledger = &self.eviction.ledger;
+        let limit = self.limits.max_memory.saturating_sub(ledger.withheld());
+        let evictable = limit.saturating_sub(ledger.reserve() + ledger.protected_bytes());
+        limit.saturating_sub(self.used_memory()).max(evictable / 2)
+    }
+
+    /// True if a client's write that makes a value of this size may need more than [`Shard::room_in_cache`].
     #[inline]
-    pub fn check_fit(&self, caller: Caller, bytes: usize) -> Result<(), CommandError> {
-        if self.can_never_fit(bytes) && self.evicts() && self.tier.is_none() && !caller.applies() {
-            return Err(OUT_OF_MEMORY.clone());
-        }
-        Ok(())
+    pub(super) fn is_large_for_cache(&self, caller: Caller, bytes: usize) -> bool {
+        bytes as u64 > SMALL_VALUE
+            && self.has_memory_limit()
+            && self.evicts()
+            && self.tier.is_none()
+            && !caller.applies()
     }
 
     /// True if keys are evicted when memory is full.

@@ -116,11 +116,6 @@ impl Shard {
         figures
     }
 
-    /// Bytes of the protected keys of all shards, or more while these are counted.
-    pub fn all_protected_bytes(&self) -> u64 {
-        self.eviction.ledger.protected_bytes()
-    }
-
     /// True if this shard has candidates, but has published that it has none. Other shards would refuse writes.
     pub(super) fn has_first_candidates(&self) -> bool {
         let among = self.limits.eviction.among();
