@@ -84,8 +84,8 @@ pub struct ServerCore {
     pub(crate) peers: Links,
     /// On core 0: time of memcached's delayed `flush_all`.
     pub(crate) delayed_flush: Option<UnixMillis>,
-    /// The runs of `flush_all` that wait for the end of a pause of clients.
-    pub(crate) paused_flushes: Vec<crate::memcached::flush::Flush>,
+    /// The runs of `flush_all` that wait for their next batch.
+    pub(crate) flushes: Vec<crate::memcached::flush::Flush>,
     /// Set in Sentinel mode.
     pub(crate) sentinel: Option<Box<CoreSentinel>>,
     /// Set in cluster mode.
@@ -125,7 +125,7 @@ impl ServerCore {
             import: Default::default(),
             peers: Links::default(),
             delayed_flush: None,
-            paused_flushes: Vec::new(),
+            flushes: Vec::new(),
             sentinel: None,
             cluster: None,
             forwarding: None,

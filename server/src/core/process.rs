@@ -78,6 +78,8 @@ pub struct Process {
     pub link_directory: OnceLock<Arc<LinkDirectory>>,
     /// State of search that the shards share.
     pub(crate) search: crate::search::Shared,
+    /// Number of runs of memcached's `flush_all` that have begun and not ended.
+    pub(crate) flushes: std::sync::atomic::AtomicUsize,
     clients: ClientCounts,
     /// The state of the shutdown.
     pub shutdown: Shutdown,
@@ -123,6 +125,7 @@ impl Process {
             storage,
             scripting: SharedScripting::new(),
             link_directory: OnceLock::new(),
+            flushes: Default::default(),
             search: Default::default(),
             clients: ClientCounts::default(),
             shutdown: Shutdown::default(),

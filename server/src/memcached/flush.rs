@@ -1,11 +1,13 @@
 //! `flush_all`, at once or after a delay. It needs all shards, so the client's core runs it.
 //!
-//! Database 0 may also have the queues and indexes of Redis clients. So a flush walks the keys in batches, between which other
-//! commands run, and deletes only the items that `maxmemory-protect` does not cover. Its reply follows the last batch.
+//! Database 0 may also have the queues and indexes of Redis clients. So a flush walks the keys, one batch in each tick, and
+//! deletes only the items that `maxmemory-protect` does not cover. Redis commands run between the batches. Those of memcached wait
+//! for the last batch, so the flush is atomic for them.
 
 use crate::commands::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
 use crate::core::own_units::own_command;
+use crate::sessions::Hold;
 use acl::check::may_run;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -19,6 +21,7 @@ use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use memcached::{FLUSH_PASSES, flush_time};
 use runtime::waiting::Waiting;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Number of keys that a batch visits.
 const BATCH: &[u8] = b"256";
@@ -74,19 +77,40 @@ fn flush(
         reply.ok();
         return Ok(Answered::Now);
     }
-    Flush::new(Some(waiting)).scan(call.core);
+    Flush::begin(call.core, Some(waiting));
     Ok(Answered::Later)
 }
 
-/// Begins a delayed `flush_all` that is due, and continues those that a pause has stopped.
+/// Begins a delayed `flush_all` that is due. During a pause that would only make reads wait, too.
 pub(super) fn flush_if_due(core: &mut ServerCore) {
-    let now = core.context.now;
-    if core.delayed_flush.take_if(|at| *at <= now).is_some() {
-        core.paused_flushes.push(Flush::new(None));
+    let (now, may_begin) = (core.context.now, !is_paused(core));
+    if core
+        .delayed_flush
+        .take_if(|at| *at <= now && may_begin)
+        .is_some()
+    {
+        Flush::begin(core, None);
     }
-    for flush in std::mem::take(&mut core.paused_flushes) {
-        flush.scan(core);
+}
+
+/// True if a flush can take its next batch.
+#[inline]
+pub(super) fn has_work(core: &ServerCore) -> bool {
+    !core.flushes.is_empty() && !is_paused(core)
+}
+
+/// Lets each flush that has ended a batch take the next.
+#[inline]
+pub(super) fn continue_flushes(core: &mut ServerCore) {
+    if has_work(core) {
+        for flush in std::mem::take(&mut core.flushes) {
+            flush.scan(core);
+        }
     }
+}
+
+fn is_paused(core: &ServerCore) -> bool {
+    core.sessions.pause.what(core.context.steady).is_some()
 }
 
 /// A `flush_all` that has begun.
@@ -100,33 +124,43 @@ pub(crate) struct Flush {
 }
 
 impl Flush {
-    fn new(waiting: Option<Waiting>) -> Flush {
-        Flush {
+    fn begin(core: &mut ServerCore, waiting: Option<Waiting>) {
+        core.context.process.flushes.fetch_add(1, Relaxed);
+        core.flushes.push(Flush {
             waiting,
             pass: 0,
             cursor: b"0".to_vec(),
+        });
+    }
+
+    /// Answers the client, and lets the commands of memcached go on.
+    fn end(self, core: &mut ServerCore, error: Option<String>) {
+        core.context.process.flushes.fetch_sub(1, Relaxed);
+        core.context
+            .tell_all(|core| core.context.release_all(Hold::Pause));
+        match (self.waiting, error) {
+            (Some(waiting), None) => core.reply_ok(waiting),
+            (Some(waiting), Some(error)) => {
+                core.reply_to(waiting, |_, _| Err(CommandError::with(error)));
+            }
+            (None, _) => {}
         }
     }
 
     /// Returns the flush if the server takes writes now. Otherwise the flush waits for the end of a pause, or fails.
     fn admit(self, core: &mut ServerCore) -> Option<Flush> {
-        if core.sessions.pause.what(core.context.steady).is_some() {
-            core.paused_flushes.push(self);
+        if is_paused(core) {
+            core.flushes.push(self);
             return None;
         }
         if !core.context.process.replication.following.is_replica() {
             return Some(self);
         }
-        match self.waiting {
-            Some(waiting) => core.reply_to(waiting, |_, _| {
-                Err(CommandError::new(
-                    "READONLY You can't write against a read only replica.",
-                ))
-            }),
-            None => {
-                tracing::warn!("A delayed flush_all is dropped, as this server is a replica now")
-            }
+        if self.waiting.is_none() {
+            tracing::warn!("A delayed flush_all is dropped, as this server is a replica now");
         }
+        let error = "READONLY You can't write against a read only replica.";
+        self.end(core, Some(error.to_owned()));
         None
     }
 
@@ -168,9 +202,9 @@ impl Flush {
     fn go_on(mut self, core: &mut ServerCore) {
         self.pass += usize::from(self.cursor == b"0");
         if self.pass < FLUSH_PASSES.len() {
-            self.scan(core);
-        } else if let Some(waiting) = self.waiting {
-            core.reply_ok(waiting);
+            core.flushes.push(self);
+        } else {
+            self.end(core, None);
         }
     }
 
@@ -179,8 +213,6 @@ impl Flush {
         let error = String::from_utf8_lossy(error);
         let error = error.trim_start_matches('-').trim_end();
         tracing::warn!("flush_all has not deleted all items: {error}");
-        if let Some(waiting) = self.waiting {
-            core.reply_to(waiting, |_, _| Err(CommandError::with(error.to_owned())));
-        }
+        self.end(core, Some(error.to_owned()));
     }
 }

@@ -14,10 +14,14 @@ use crate::core::modules::Module;
 use engine::resp::outgoing::Outgoing;
 use memcached::Codec;
 use runtime::net::{ConnId, PeerAddr};
+use std::sync::atomic::Ordering::Relaxed;
 
-/// Runs a delayed `flush_all`.
+/// Runs `flush_all`.
 pub(crate) const MODULE: Module = Module {
     periodic: flush::flush_if_due,
+    before_clients: flush::continue_flushes,
+    has_work: flush::has_work,
+    is_needed: |core| core.context.process.flushes.load(Relaxed) > 0,
     ..Module::IDLE
 };
 

@@ -1,8 +1,10 @@
 //! Commands that the configuration has to enable: DEBUG, MODULE, and the internal ones of `memcached-port`.
 
 use super::{Candidate, Gate, Stop, When};
+use crate::sessions::Hold;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Refuses these commands unless they are enabled for this client.
 pub(super) const PROTECTED: Gate = Gate {
@@ -36,9 +38,13 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
 
 /// ACL rules that deny commands by name should not have to know of a feature that is off.
 fn check_memcached(candidate: &Candidate<'_>) -> Result<(), Stop> {
-    let port = candidate.core.context.settings.network.memcached_port;
-    match port != 0 || candidate.connection.memcached.is_some() {
-        true => Ok(()),
-        false => Err(CommandError::new("ERR this command needs memcached-port").into()),
+    let context = &candidate.core.context;
+    if context.settings.network.memcached_port == 0 && candidate.connection.memcached.is_none() {
+        return Err(CommandError::new("ERR this command needs memcached-port").into());
     }
+    // During a `flush_all` a read could find a flushed item, and the flush could delete a later one.
+    if context.process.flushes.load(Relaxed) > 0 {
+        return Err(Stop::Hold(Hold::Pause));
+    }
+    Ok(())
 }
