@@ -37,6 +37,9 @@ pub fn introduce(
         b"capa" if value.eq_ignore_ascii_case(b"eof") => introduction.knows_eof = true,
         b"capa" if value.eq_ignore_ascii_case(b"psync2") => introduction.knows_psync2 = true,
         b"capa" if value.eq_ignore_ascii_case(b"darter") => introduction.product = Product::Darter,
+        b"capa" if value.eq_ignore_ascii_case(b"rdb-channel-repl") => {
+            introduction.is_redis_8 = true
+        }
         // Capabilities that this server does not use are ignored.
         b"capa" => {
             introduction.holding = Holding::parse(value).unwrap_or(introduction.holding);

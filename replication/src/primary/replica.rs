@@ -81,6 +81,8 @@ pub struct Introduction {
     pub content: Content,
     /// Kind of server.
     pub product: Product,
+    /// True for Redis 8.0 and later (`capa rdb-channel-repl`), unless that is turned off. Redis reports no version.
+    pub is_redis_8: bool,
     /// Form of the listpacks that it reads. Valkey reports its version, and Redis is asked if the data needs that.
     pub backlens: Option<Backlens>,
     /// True if it used SYNC: it gets neither ID nor offset, and sends no acknowledgements.

@@ -105,6 +105,12 @@ class Chains(NewerTest):
         self.assert_equal_data(primary, replica)
         self.assertIn("can't be asked for its version", primary.log.read_text())
 
+    def test_a_redis_7_that_is_not_asked_gets_an_ambiguous_stream(self) -> None:
+        primary = self.cluster.server(DARTER, ["--repl-check-commands", "no"])
+        primary.ask("XADD", "events", "1-1", "text", "x" * 16378)
+        replica = self.follow("redis-server", primary)
+        self.assertEqual(replica.ask("XREVRANGE", "events", "+", "-"), primary.ask("XREVRANGE", "events", "+", "-"))
+
     def test_their_append_only_files_load(self) -> None:
         for program, own in ((REDIS8, OF_REDIS), (VALKEY, OF_VALKEY)):
             server, _ = self.filled(program, COMMON + own, "--appendonly", "yes")

@@ -76,19 +76,18 @@ fn psync(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
         tracing::warn!(peer = %call.connection.socket.peer, "Failover request received for replid {name}.");
         return take_over(call, request);
     }
-    if may_ask_for_version(call) {
+    if is_redis_replica(call) {
         return begin_after_census(call, request);
     }
     begin(call.core, call.connection, request, false)
 }
 
-/// True for a Redis that can be asked which listpacks it reads. It does not report its version by itself.
-fn may_ask_for_version(call: &mut Call<'_>) -> bool {
-    let may_ask = call.core.context.settings.replication.check_commands;
+/// True for a new replica that is a Redis. It does not report which listpacks it reads.
+fn is_redis_replica(call: &mut Call<'_>) -> bool {
     let is_new = !call.connection.is_replica();
     let introduction = call.connection.replication.introduction();
     let is_redis = introduction.product == Product::Redis && introduction.knows_eof;
-    may_ask && is_new && is_redis && introduction.port != 0
+    is_new && is_redis && introduction.port != 0
 }
 
 /// The version of a Redis matters only if a stream is ambiguous, so the shards are asked before the replica is.
@@ -124,6 +123,9 @@ fn begin_after_probe(
             match is_8_8 {
                 Ok(true) => {}
                 Ok(false) => introduction.backlens = Some(Backlens::Padded),
+                Err(_) if !introduction.is_redis_8 => {
+                    introduction.backlens = Some(Backlens::Padded);
+                }
                 Err(why) => tracing::warn!(
                     peer = %name, "Replica {name} can't be asked for its version ({why}). A stream needs another encoding for Redis 8.8 than for earlier versions, so these will refuse the snapshot"
                 ),
@@ -131,6 +133,9 @@ fn begin_after_probe(
         }
         begin_late(core, conn, waiting, request);
     };
+    if !core.context.settings.replication.check_commands {
+        return then(core, Err("repl-check-commands is no".to_owned()));
+    }
     let Some(mut connection) = core.context.connections.take(conn) else {
         return begin_late(core, conn, waiting, request);
     };
