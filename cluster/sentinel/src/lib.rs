@@ -227,6 +227,11 @@ impl Sentinel {
         self.cx.saves.need();
     }
 
+    /// The `sentinel` lines of the present state, without that word.
+    pub fn lines(&self) -> Vec<String> {
+        state::lines(self.groups.values(), &self.peers, &self.cx)
+    }
+
     /// Requests a save if one is due.
     fn start_save(&mut self) {
         let cx = &mut self.cx;

@@ -174,9 +174,16 @@ pub fn sentinel_text(
     page.into_text()
 }
 
-/// As [`sentinel_text`], but all other lines stay as they are.
-pub fn with_sentinel_lines(old: &[u8], lines: &[String]) -> Vec<u8> {
+/// As [`sentinel_text`], but parameters stay as they are, and so do users unless `users` replaces them.
+pub fn with_sentinel_lines(old: &[u8], lines: &[String], users: Option<Vec<Vec<u8>>>) -> Vec<u8> {
     let mut page = Page::read_verbatim(old);
+    if let Some(users) = users {
+        page.put(
+            "user",
+            "user",
+            users.into_iter().map(ValueLine::needed).collect(),
+        );
+    }
     page.put_sentinel(lines);
     page.into_text()
 }

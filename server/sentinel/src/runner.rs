@@ -38,8 +38,9 @@ pub struct Runner {
 }
 
 impl Runner {
-    /// Takes over a Sentinel on core 0, which its workers wake.
-    pub fn new(prepared: Prepared, threads: Arc<Threads>) -> Runner {
+    /// Takes over a Sentinel on core 0, which its workers wake. `users` are the declarations of its users.
+    pub fn new(prepared: Prepared, threads: Arc<Threads>, users: Vec<Vec<u8>>) -> Runner {
+        prepared.file.note_start(users, &prepared.machine.lines());
         Runner {
             machine: prepared.machine,
             events: VecDeque::new(),

@@ -35,6 +35,8 @@ struct Saved {
     is_apart: bool,
     /// What the configuration file has, unless the operator has edited it. None if its edits don't count.
     unedited: Option<Content>,
+    /// The declarations of the running users at the start or the last save.
+    users: Vec<Vec<u8>>,
 }
 
 impl StateFile {
@@ -74,9 +76,19 @@ impl StateFile {
             place,
             is_apart,
             unedited: std::fs::read(file).ok().map(|text| Content::read(&text)),
+            users: Vec::new(),
         });
         let file = file.to_owned();
         Ok((StateFile { file, base, saved }, lines))
+    }
+
+    /// Notes what the Sentinel runs with at its start, so that a save can tell what commands have changed since.
+    pub(crate) fn note_start(&self, users: Vec<Vec<u8>>, lines: &[String]) {
+        let mut saved = self.saved.lock();
+        saved.users = users;
+        if let Some(unedited) = &mut saved.unedited {
+            unedited.running = overlay::split(lines);
+        }
     }
 
     /// Path of the configuration file.
@@ -108,7 +120,7 @@ impl StateFile {
     ) -> io::Result<()> {
         let mut saved = self.saved.lock();
         if !saved.is_apart {
-            match self.save_in_configuration(&mut saved.unedited, settings, users, lines) {
+            match self.save_in_configuration(&mut saved, settings, users, lines) {
                 Ok(()) => {
                     saved.written = overlay::split(lines);
                     // An older state would be applied at the next start.
@@ -135,7 +147,7 @@ impl StateFile {
 
     fn save_in_configuration(
         &self,
-        unedited: &mut Option<Content>,
+        saved: &mut Saved,
         settings: &Settings,
         users: Vec<Vec<u8>>,
         lines: &[String],
@@ -146,21 +158,32 @@ impl StateFile {
         };
         let found = Content::read(&old);
         // Without a file, everything is written anew.
-        let before = unedited
+        let before = saved
+            .unedited
             .as_ref()
             .filter(|_| !old.is_empty())
             .unwrap_or(&found);
-        let merged = with_edits(lines, &before.sentinel, &found.sentinel);
+        let merged = with_edits(lines, before, &found.sentinel);
         let (text, others) = if found.others == before.others {
-            let text = sentinel_text(&old, settings, users, &merged);
+            let text = sentinel_text(&old, settings, users.clone(), &merged);
             let others = Content::read(&text).others;
             (text, others)
         } else {
-            (with_sentinel_lines(&old, &merged), before.others.clone())
+            let is_changed = users != saved.users && settings.security.aclfile.is_empty();
+            let users = is_changed.then(|| found.with_changed_users(&saved.users, &users));
+            (
+                with_sentinel_lines(&old, &merged, users),
+                before.others.clone(),
+            )
         };
         replace(&self.file, &text)?;
         let sentinel = overlay::split(lines);
-        *unedited = Some(Content { sentinel, others });
+        saved.unedited = Some(Content {
+            running: sentinel.clone(),
+            sentinel,
+            others,
+        });
+        saved.users = users;
         Ok(())
     }
 }
@@ -235,6 +258,10 @@ mod tests {
         let first = "user gone on\nsentinel monitor g h 1 1\nsentinel auth-pass g old\n";
         std::fs::write(&path, first).expect("the file can be written");
         let (file, _) = open(&path, &folder.0.join("data"), 1).expect("all is writable");
+        file.note_start(
+            Vec::new(),
+            &["monitor g h 1 1", "auth-pass g old"].map(String::from),
+        );
         let edited = "requirepass new\nsentinel monitor g h 1 2\nsentinel auth-pass g new\nsentinel monitor added h 9 1\n";
         std::fs::write(&path, edited).expect("the file can be written");
         let saved = |port: u16| {
@@ -251,6 +278,28 @@ mod tests {
             text.starts_with("\nsentinel monitor g h 3 1\nsentinel auth-pass g old\n\n"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn a_command_after_an_edit_is_saved() {
+        let folder = Folder::new("commanded");
+        let path = folder.0.join("s.conf");
+        let first =
+            "user gone on\nuser kept on\nsentinel monitor g h 1 1\nsentinel auth-pass g old\n";
+        std::fs::write(&path, first).expect("the file can be written");
+        let (file, _) = open(&path, &folder.0.join("data"), 1).expect("all is writable");
+        let lines = |password| ["monitor g h 1 1".into(), format!("auth-pass g {password}")];
+        file.note_start(vec!["gone on".into(), "kept on".into()], &lines("old"));
+        let edited = first
+            .replace("old", "edited")
+            .replace("kept on", "kept off");
+        std::fs::write(&path, edited).expect("the file can be written");
+        let users = vec!["kept on".into(), "new on".into()];
+        let saved = file.save(&Settings::default(), users, &lines("set"));
+        saved.expect("the file can be replaced");
+        let expected =
+            "user kept off\nuser new on\nsentinel monitor g h 1 1\nsentinel auth-pass g set\n";
+        assert_eq!(folder.read("s.conf").as_deref(), Some(expected));
     }
 
     #[test]

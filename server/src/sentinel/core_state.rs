@@ -148,7 +148,11 @@ impl CoreSentinel {
 /// Makes this core that of a Sentinel.
 pub(crate) fn begin_sentinel(core: &mut ServerCore, prepared: Prepared) {
     core.sentinel = Some(Box::new(CoreSentinel {
-        runner: Runner::new(prepared, core.context.process.threads.clone()),
+        runner: Runner::new(
+            prepared,
+            core.context.process.threads.clone(),
+            declared_users(&core.context),
+        ),
         links: HashMap::new(),
         clients: HashMap::new(),
         last_client: 0,
