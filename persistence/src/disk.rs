@@ -12,7 +12,7 @@ use data::ordered::ColdSort;
 use rustix::io::Errno;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -23,8 +23,8 @@ pub use memory::{MemoryDisk, PowerCut};
 
 /// Block size of [`store`], in bytes.
 const COPIED_AT_ONCE: usize = 1 << 20;
-/// Permissions of new files. Other users can't write them, even if the umask is 0.
-const FILE_MODE: u32 = 0o644;
+/// Permissions of new files. Other users can't use them, even if the umask is 0.
+const FILE_MODE: u32 = 0o640;
 /// The same for new directories.
 const FOLDER_MODE: u32 = 0o755;
 
@@ -124,7 +124,13 @@ impl Disk for RealDisk {
     fn append(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
         let mut options = OpenOptions::new();
         options.append(true).create(true).mode(FILE_MODE);
-        Ok(Box::new(options.open(path)?))
+        let file = options.open(path)?;
+        let mode = file.metadata()?.permissions().mode();
+        if mode & 0o007 != 0 {
+            // A file of Redis may be readable for all, but gets new data now. Only its owner can change that.
+            let _ = file.set_permissions(fs::Permissions::from_mode(mode & !0o007));
+        }
+        Ok(Box::new(file))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn Read + Send>> {

@@ -33,6 +33,22 @@ const FEATURES: [&str; 7] = [
     "tls",
 ];
 
+/// Tables whose names stand for the whole server.
+const WHOLE_SERVER: &str = "darter general global main redis server settings";
+
+/// Parameters whose names any part of a server could have, with the further tables in which they can only mean the main setting.
+const AMBIGUOUS: [(&str, &str); 3] = [
+    (
+        "bind port protected-mode timeout",
+        "client clients connection connections listen net network networking security tcp",
+    ),
+    (
+        "dir",
+        "data files paths persistence rdb snapshot snapshots snapshotting storage",
+    ),
+    ("maxmemory", "cache eviction limits memory resources"),
+];
+
 /// Directives that are no parameters. Each element of an array is a separate directive.
 const OTHERS: [&str; 5] = [
     "include",
@@ -174,7 +190,8 @@ impl Reader<'_> {
         let is_foreign = |table: &&str| {
             path.iter().any(|part| part.eq_ignore_ascii_case(table)) && !name.contains(table)
         };
-        if let Some(table) = FEATURES.into_iter().find(is_foreign) {
+        let feature = FEATURES.into_iter().find(is_foreign);
+        if let Some(table) = feature.or_else(|| misleading_table(name, path)) {
             let why =
                 format!("'{name}' is a setting of the whole server: move it out of [{table}]");
             return Err(why.into());
@@ -207,6 +224,14 @@ impl Reader<'_> {
         self.found.push(Directive { name, words, place });
         Ok(())
     }
+}
+
+/// The table at the end of `path`, if the parameter's name there reads as a setting of something else, as `port` in `[metrics]` does.
+fn misleading_table<'p>(parameter: &str, path: &'p [String]) -> Option<&'p str> {
+    let has = |list: &str, name: &str| list.split(' ').any(|word| word.eq_ignore_ascii_case(name));
+    let (_, fitting) = AMBIGUOUS.iter().find(|(names, _)| has(names, parameter))?;
+    let table = path.last()?;
+    (!has(WHOLE_SERVER, table) && !has(fitting, table)).then_some(table)
 }
 
 /// True if the keys in a table of this name are arguments, not parts of parameter names.
@@ -329,14 +354,12 @@ mod tests {
     #[test]
     fn tables_are_flattened() {
         assert_eq!(
-            read(
-                "[cluster]\nenabled = true\nport = 1\n[network]\nport = 2\n[deep.er]\ntimeout = 3"
-            ),
+            read("[cluster]\nenabled = true\nport = 1\n[network]\nport = 2\n[deep.er]\nhz = 3"),
             [
                 line("cluster-enabled", &["yes"], 2),
                 line("cluster-port", &["1"], 3),
                 line("port", &["2"], 5),
-                line("timeout", &["3"], 7),
+                line("hz", &["3"], 7),
             ]
         );
         assert_eq!(
@@ -360,7 +383,9 @@ mod tests {
             ("[memcached]\nbind = '*'", "out of [memcached]"),
             ("http.protected-mode = false", "out of [http]"),
             ("[http.tls]\nport = 1", "out of [http]"),
-            ("port = 1\n[metrics]\nport = 2", "line 1 has set"),
+            ("[metrics]\nport = 2", "out of [metrics]"),
+            ("[replication]\ntimeout = 2", "out of [replication]"),
+            ("port = 1\n[network]\nport = 2", "line 1 has set"),
             ("slave_priority = 1\nreplica.priority = 2", "line 1 has set"),
         ] {
             let fault = directives(text.as_bytes(), &Origin::Stdin).expect_err(text);

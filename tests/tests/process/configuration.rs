@@ -1,6 +1,7 @@
 //! The files and settings of a running server: what rewrites them, and what a client without rights can cause.
 
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use darter_tests::real::crowd::{ask, connect, flush};
@@ -50,6 +51,39 @@ fn the_rewrite_of_a_sentinel_saves_only_the_role() {
 
     assert!(ask(client, "CONFIG REWRITE").is_ok());
     assert!(read().contains("user gone"));
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_password_that_is_edited_after_a_rewrite_counts() {
+    let scene = Scene::new("edited-password");
+    let file = scene.path("server.conf");
+    let server = start_with_file(&file, "");
+    assert!(ask(&mut connect(server.address()), "CONFIG REWRITE").is_ok());
+    let rewritten = fs::read_to_string(&file).expect("the file exists");
+    let server = start_with_file(&file, &format!("{rewritten}requirepass new\n"));
+    let reply = say(&mut connect(server.address()), "GET a");
+    assert!(reply.contains("NOAUTH"), "{reply}");
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn an_aof_that_all_could_read_is_closed_before_it_gets_new_data() {
+    let scene = Scene::new("open-aof");
+    let directory = scene.path("data");
+    fs::create_dir(&directory).expect("the name is free");
+    let start = || {
+        let options = ["--dir", &directory, "--appendonly", "yes"];
+        let server = Server::by(named("darter"), 1, &options);
+        assert!(ask(&mut connect(server.address()), "SET a 1").is_ok());
+        server
+    };
+    drop(start());
+    let file = format!("{directory}/appendonlydir/appendonly.aof.1.incr.aof");
+    fs::set_permissions(&file, Permissions::from_mode(0o644)).expect("the file exists");
+    let _server = start();
+    let mode = fs::metadata(&file).expect("it exists").permissions().mode();
+    assert_eq!(mode & 0o777, 0o640);
 }
 
 #[test]

@@ -5,6 +5,8 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use acl::file::declaration;
+use acl::start::password;
+use acl::users::Users;
 use config::commands::ADMIN;
 use config::load::Source;
 use config::rewrite::{self, Extras, Fault};
@@ -108,8 +110,10 @@ fn logged(source: &Source, written: Result<(), Fault>) -> Result<(), Fault> {
     written
 }
 
-/// All users in the format of the configuration file, without the leading word `user`.
+/// The users in the format of the configuration file, without the leading word `user`. The default user is left out while it follows
+/// from `requirepass`: its line would cancel a later edit of that parameter.
 pub(crate) fn declared_users(context: &CoreContext) -> Vec<Vec<u8>> {
-    let users = context.users.users.iter();
-    users.map(|user| declaration(user)).collect()
+    let implied = declaration(Users::new(password(&context.settings)).default_user());
+    let declarations = context.users.users.iter().map(|user| declaration(user));
+    declarations.filter(|line| *line != implied).collect()
 }
