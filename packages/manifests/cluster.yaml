@@ -833,7 +833,8 @@ spec:
               fi
               # Only moves by hand can leave slots open.
               [[ $(manage check) != *"slots are open"* ]] || manage fix --cluster-yes || exit
-              interruptible darter cluster rebalance "$NAME-0.$DOMAIN:6379" "${tls[@]}"
+              # New pods only add memory. A cache that evicts all the time must still be able to use them.
+              interruptible darter cluster rebalance --risk-evictions "$NAME-0.$DOMAIN:6379" "${tls[@]}"
             - settle
           resources:
             requests: {cpu: 100m, memory: 64Mi}

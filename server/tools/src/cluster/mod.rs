@@ -2,6 +2,7 @@
 //! an interruption at any point.
 
 mod plan;
+mod room;
 
 use super::progress::{ProgressLine, parts_of};
 use super::reach::client::text_of;
@@ -54,6 +55,9 @@ pub(super) struct Options {
     /// Number of times in a row that it plans anew after a failure
     #[arg(long, value_name = "COUNT", default_value = "5")]
     retries: u8,
+    /// Also moves slots to a node that evicts keys for them
+    #[arg(long)]
+    risk_evictions: bool,
     #[command(flatten)]
     login: LoginArguments,
 }
@@ -126,7 +130,13 @@ impl Run<'_> {
         let mut primaries = self.finder.primaries()?;
         let moves = self.plan(&mut primaries)?;
         let total = self.moved + moves.iter().map(|it| it.slots.len()).sum::<usize>();
+        let guards_keys = !self.options.risk_evictions && !self.options.dry_run;
+        if guards_keys {
+            room::check(&mut primaries, &moves)?;
+        }
         for one in &moves {
+            let evictions = guards_keys.then(|| room::evictions(&mut primaries[one.target]));
+            let evictions = evictions.transpose()?;
             if !self.options.dry_run {
                 self.carry_out(&mut primaries, one, total)?;
                 self.failures = Some(0);
@@ -137,6 +147,12 @@ impl Run<'_> {
                 "{source} -> {target}: {}",
                 one.slots.text(" ")
             ));
+            if let Some(before) = evictions
+                && before != room::evictions(&mut primaries[one.target])?
+            {
+                self.failures = None;
+                return Err(room::has_evicted(&primaries[one.target]));
+            }
         }
         // A primary with keys can't be removed.
         for Primary { client, .. } in primaries
