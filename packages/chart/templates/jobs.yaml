@@ -8,7 +8,7 @@
 {{ include "darter.hook" (dict "root" . "name" "shrink" "script" "shrink" "hooks" "pre-upgrade,pre-rollback" "retries" 3) }}
 {{- end }}
 {{- /* A tier takes the values that exceed maxmemory. */}}
-{{- if and ((.Values.resources).limits).memory (not .Values.maxmemory) (not (.Values.tier).enabled) }}
+{{- if and ((.Values.resources).limits).memory (not .Values.maxmemory) (not (regexMatch "(?mi)^\\s*maxmemory\\s" (toString .Values.config))) (not (.Values.tier).enabled) }}
 {{- $bytes := div (mul (include "darter.bytes" .Values.resources.limits.memory) (include "darter.dataPercent" .)) 100 }}
 ---
 {{ include "darter.hook" (dict "root" . "name" "memory" "script" "check-memory" "args" (list (toString $bytes)) "hooks" "pre-upgrade" "weight" -1 "retries" 0) }}
