@@ -19,7 +19,7 @@
 //!   missing-slots = "5461-16383"           only for a node of a cluster
 //!   unowned-slots = "0-9"                  only for a cluster in which slots have no owner; `left-out` says it, too
 //!   left-out = ["Bloom filters: 2 keys"]   only if a conversion has lost data
-//!   accepted-gaps = ["perhaps keys .."]    as `left-out`, but the user has accepted it
+//!   accepted-gaps = ["any keys .."]        as `left-out`, but the user has accepted it
 //!   settings = ["dbfilename a.rdb"]        the parameters that a restore needs, unless they have their defaults
 //!
 //!   [[file]]

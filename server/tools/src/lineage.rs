@@ -2,28 +2,42 @@
 //!
 //! No fact about a server lasts: its address changes in a failover, and its IDs in a restart. But they rarely change at once. So
 //! each backup records both, and takes the name of its source from an earlier backup that has either in common with it.
+//!
+//! Either fact alone can mislead, so a successor must also have taken the place of the earlier server: a promoted copy does not
+//! succeed a primary that still runs by itself, and a tunnel does not lead to the successor of a server that it has outlived.
 
+use super::now;
 use super::reach::client::Client;
 use super::reach::endpoint::Endpoint;
 use super::reach::identity::Mode;
 use super::reach::location::Address;
 use super::reach::nodes::nodes;
-use super::reach::reply::{field, printable};
+use super::reach::reply::{field, figure, printable};
 use persistence::backup::inventory::Origin;
-use persistence::backup::listing::{Backup, backups};
+use persistence::backup::listing::{Backup, backups, time_in_name};
 use persistence::disk::Disk;
 use persistence::rdb::crc64::crc64;
 use std::io::ErrorKind;
+use std::net::{TcpStream, ToSocketAddrs};
+use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::time::Duration;
 
 /// The fields of INFO that name a process, or a history of data that replicas share and snapshots keep.
 const ID_FIELDS: [&str; 3] = ["run_id", "master_replid", "master_replid2"];
+
+/// Time for a connection to the server of an earlier backup.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The source of a new backup.
 pub(super) struct Lineage {
     pub(super) name: String,
     place: String,
     ids: Vec<String>,
+    /// The server's INFO; empty if it hides that.
+    info: String,
+    /// True if the address can only lead to this machine, where no failover moves it.
+    is_local: bool,
 }
 
 impl Lineage {
@@ -34,10 +48,14 @@ impl Lineage {
         endpoint: &Endpoint,
     ) -> Result<Lineage, String> {
         let place = place_of(endpoint);
+        let info = client.info_section("default")?.required();
+        let info = info.unwrap_or_default();
         Ok(Lineage {
             name: place.clone(),
             place,
-            ids: ids_of(client, mode)?,
+            ids: ids_of(client, &info, mode)?,
+            info,
+            is_local: client.address().is_local() && endpoint.is_local(),
         })
     }
 
@@ -55,8 +73,78 @@ impl Lineage {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             found => found.map_err(|error| format!("can't read {}: {error}", folder.display()))?,
         };
-        self.name = inherited_name(&self.place, &self.ids, address, &earlier)?;
+        self.name = self.inherited_name(address, &earlier)?;
         Ok(())
+    }
+
+    fn inherited_name(&self, address: &Address, earlier: &[Backup]) -> Result<String, String> {
+        let named = || {
+            let readable = earlier
+                .iter()
+                .filter_map(|backup| Some((&backup.path, &backup.inventory.as_ref().ok()?.origin)));
+            readable.filter_map(|(path, origin)| Some((path, origin, origin.source_name.as_ref()?)))
+        };
+        let refusal = |owner: &str| {
+            format!(
+                "the directory has the backups of another server, '{owner}'. Give {place} a directory of its own. If it has taken \
+                 that server's place, add --source-name '{owner}'",
+                owner = printable(owner.as_bytes()),
+                place = self.place
+            )
+        };
+        let shares_id = |origin| self.ids.iter().any(|id| has_id(origin, id));
+        if let Some((_, origin, name)) = named().find(|(_, origin, _)| shares_id(origin)) {
+            if self.is_detached_copy_of(origin) {
+                return Err(refusal(name));
+            }
+            return Ok(name.clone());
+        }
+        if let Some((path, origin, name)) = named().find(|(_, origin, _)| self.has_place(origin)) {
+            if self.has_run_beside(path, origin) {
+                return Err(refusal(name));
+            }
+            return Ok(name.clone());
+        }
+        // A container gets a new host name when it is replaced, and its backups must not stop then. They begin a lineage of their own.
+        let may_be_same = origins(earlier).any(|origin| origin.source == address.to_string());
+        match named().next() {
+            Some((_, _, owner)) if !may_be_same => Err(refusal(owner)),
+            _ => Ok(self.place.clone()),
+        }
+    }
+
+    fn has_place(&self, origin: &Origin) -> bool {
+        origin.source_place.as_ref() == Some(&self.place)
+    }
+
+    /// True if this server only continues the history of the server in `origin`, which still runs and does not follow it.
+    fn is_detached_copy_of(&self, origin: &Origin) -> bool {
+        let former_history = field(&self.info, "master_replid2");
+        let mut present_ids = self.ids.iter().filter(|id| Some(&id[..]) != former_history);
+        if self.has_place(origin) || present_ids.any(|id| has_id(origin, id)) {
+            return false;
+        }
+        if origin.source.contains('/') {
+            return UnixStream::connect(&origin.source).is_ok();
+        }
+        // The connection carries nothing, so no password goes to an address from a file.
+        let mut addresses = origin.source.to_socket_addrs().into_iter().flatten();
+        addresses.any(|address| {
+            let as_replica = format!(":ip={},port={},", address.ip(), address.port());
+            !self.info.contains(&as_replica)
+                && TcpStream::connect_timeout(&address, PROBE_TIMEOUT).is_ok()
+        })
+    }
+
+    /// True if this process was running while another one had its local address and gave the backup at `path`.
+    fn has_run_beside(&self, path: &Path, origin: &Origin) -> bool {
+        let uptime = figure(&self.info, "uptime_in_seconds");
+        let started = uptime.map(|seconds| now().0.saturating_sub_unsigned(seconds));
+        // Both times are rounded to seconds.
+        let is_older = started
+            .zip(time_in_name(path))
+            .is_some_and(|(started, backup)| started + 1 < backup.0);
+        self.is_local && is_older && !origin.source_ids.is_empty()
     }
 
     pub(super) fn record_in(self, origin: &mut Origin) {
@@ -72,31 +160,6 @@ pub(super) fn origins(backups: &[Backup]) -> impl Iterator<Item = &Origin> {
     inventories.map(|inventory| &inventory.origin)
 }
 
-fn inherited_name(
-    place: &str,
-    ids: &[String],
-    address: &Address,
-    earlier: &[Backup],
-) -> Result<String, String> {
-    let named = || origins(earlier).filter(|origin| origin.source_name.is_some());
-    let predecessor = named()
-        .find(|origin| ids.iter().any(|id| has_id(origin, id)))
-        .or_else(|| named().find(|origin| origin.source_place.as_deref() == Some(place)));
-    if let Some(name) = predecessor.and_then(|origin| origin.source_name.clone()) {
-        return Ok(name);
-    }
-    // A container gets a new host name when it is replaced, and its backups must not stop then. They begin a lineage of their own.
-    let may_be_same = origins(earlier).any(|origin| origin.source == address.to_string());
-    match named().find_map(|origin| origin.source_name.as_deref()) {
-        Some(owner) if !may_be_same => Err(format!(
-            "the directory has the backups of another server, '{owner}'. Give {place} a directory of its own. If it has taken \
-             that server's place, add --source-name '{owner}'",
-            owner = printable(owner.as_bytes())
-        )),
-        _ => Ok(place.to_owned()),
-    }
-}
-
 /// The server as the user has named it. An address that leads to another server on each machine gets the machine's name.
 fn place_of(endpoint: &Endpoint) -> String {
     if !endpoint.is_local() {
@@ -110,10 +173,8 @@ fn place_of(endpoint: &Endpoint) -> String {
 }
 
 /// The IDs of the server and of its cluster's nodes, as far as it shows them.
-fn ids_of(client: &mut Client, mode: Mode) -> Result<Vec<String>, String> {
-    let info = client.info_section("default")?.required();
-    let info = info.unwrap_or_default();
-    let fields = ID_FIELDS.iter().filter_map(|name| field(&info, name));
+fn ids_of(client: &mut Client, info: &str, mode: Mode) -> Result<Vec<String>, String> {
+    let fields = ID_FIELDS.iter().filter_map(|name| field(info, name));
     let mut ids = Vec::from_iter(fields.map(str::to_owned));
     if mode == Mode::ClusterNode {
         let all = nodes(client)?.required().unwrap_or_default();
@@ -135,15 +196,17 @@ fn has_id(origin: &Origin, id: &str) -> bool {
 
 /// The name of the source of one of `all` backups in a directory.
 ///
-/// Earlier releases recorded no name. Such a backup belongs to the only source that has had its address or its replication ID, or
-/// else to a source that is named after its address.
+/// Earlier releases recorded no name. Such a backup belongs to the only source that has had its replication ID, or that is named after
+/// a place with its address. Otherwise its address is the name of its source.
 pub(super) fn source_name<'b>(origin: &'b Origin, all: &'b [Backup]) -> &'b str {
     if let Some(name) = &origin.source_name {
         return name;
     }
     let is_related = |other: &&Origin| {
         let id = origin.replication_id.as_deref();
-        other.source == origin.source || id.is_some_and(|id| has_id(other, id))
+        let is_named_after_place = other.source_name == other.source_place;
+        is_named_after_place && other.source == origin.source
+            || id.is_some_and(|id| has_id(other, id))
     };
     let related = origins(all).filter(is_related);
     let mut names = related.filter_map(|other| other.source_name.as_deref());

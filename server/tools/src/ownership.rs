@@ -2,9 +2,9 @@
 
 use rustix::fs::Mode;
 use rustix::process::{geteuid, umask};
-use std::fs::{self, Metadata};
+use std::fs::{self, Metadata, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt, lchown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::Path;
 
 /// From now on only its owner can use a file or directory that this process or its children create.
@@ -13,15 +13,23 @@ pub(super) fn make_new_files_private() {
 }
 
 /// Gives `path` and all below it the owner of `model`, if the tool runs as root. A server under that user could not read the
-/// tool's private files otherwise.
+/// tool's private files otherwise. If `model` belongs to root, the server can only be in a group that may write to it.
 pub(super) fn hand_over(path: &Path, model: &Metadata) -> io::Result<()> {
-    if !geteuid().is_root() || model.uid() == 0 {
+    let is_for_group = model.uid() == 0;
+    let has_writing_group = model.gid() != 0 && model.mode() & Mode::WGRP.bits() != 0;
+    if !geteuid().is_root() || is_for_group && !has_writing_group {
         return Ok(());
     }
-    if fs::symlink_metadata(path)?.is_dir() {
+    let own = fs::symlink_metadata(path)?;
+    if own.is_dir() {
         for entry in fs::read_dir(path)? {
             hand_over(&entry?.path(), model)?;
         }
     }
-    lchown(path, Some(model.uid()), Some(model.gid()))
+    lchown(path, Some(model.uid()), Some(model.gid()))?;
+    if is_for_group && !own.is_symlink() {
+        let as_owner = (own.mode() & Mode::RWXU.bits()) >> 3;
+        fs::set_permissions(path, Permissions::from_mode(own.mode() | as_owner))?;
+    }
+    Ok(())
 }

@@ -4,8 +4,8 @@
 //! 1. Only backups of the same source count, or are deleted.
 //! 2. Only a complete and intact backup counts as kept. The files of each have their sizes. To read them all each time would cost
 //!    as much as that many restores, so checksums are verified where a backup enters the kept ones and where it is their oldest.
-//! 3. A backup stays beyond the count while all newer ones are much worse: they have less than half of its keys, as after a
-//!    FLUSHALL, or they all have accepted gaps, and it has none.
+//! 3. A backup stays beyond the count while all newer ones are much worse: they have less than half of its keys or a tenth of
+//!    its bytes, as after a FLUSHALL, or they all have accepted gaps, and it has none.
 
 use super::check::count_keys;
 use super::lineage::{origins, source_name};
@@ -24,20 +24,25 @@ use std::path::Path;
 #[derive(Default)]
 struct Best {
     keys: u64,
+    bytes: u64,
     is_gapless: bool,
 }
 
 impl Best {
-    fn add(&mut self, origin: &Origin, keys: u64) {
+    fn add(&mut self, inventory: &Inventory, keys: u64) {
         self.keys = self.keys.max(keys);
-        self.is_gapless |= origin.gaps().is_empty();
+        self.bytes = self.bytes.max(inventory.bytes());
+        self.is_gapless |= inventory.origin.gaps().is_empty();
     }
 
     /// The reason why these backups don't replace an older one with this many keys.
-    fn shortcoming(&self, older: &Origin, keys: u64) -> Option<&'static str> {
+    fn shortcoming(&self, older: &Inventory, keys: u64) -> Option<&'static str> {
         if self.keys < keys.div_ceil(2) {
             Some("all newer backups have less than half of its keys")
-        } else if !self.is_gapless && older.gaps().is_empty() {
+        } else if self.bytes < older.bytes() / 10 {
+            // One key can hold most of the data, and the keys in a log are not counted.
+            Some("all newer backups have less than a tenth of its size")
+        } else if !self.is_gapless && older.origin.gaps().is_empty() {
             Some("all newer backups were read key by key beside writers")
         } else {
             None
@@ -60,7 +65,13 @@ pub(super) fn remove_older(
     let older = older_backups(folder, newest, own, &all);
     let has_surplus = older.len() > count;
     let mut best = Best::default();
-    best.add(own, own.keys.unwrap_or(0));
+    if let Some(Backup {
+        inventory: Ok(inventory),
+        ..
+    }) = all.iter().find(|backup| backup.path == newest)
+    {
+        best.add(inventory, own.keys.unwrap_or(0));
+    }
     let mut kept = 0;
     for (path, inventory) in older {
         let origin = &inventory.origin;
@@ -68,17 +79,17 @@ pub(super) fn remove_older(
             let reads_all = has_surplus && (kept == 0 || kept + 1 == count);
             if is_intact(disk, path, inventory, reads_all) && origin.is_complete() {
                 kept += 1;
-                best.add(origin, origin.keys.unwrap_or(0));
+                best.add(inventory, origin.keys.unwrap_or(0));
             }
             continue;
         }
         // Earlier releases recorded no number. A backup that can't be read now may still be the only one with data.
         let counted = || count_keys(disk, path, &inventory.files, &mut ProgressLine::new());
         let keys = origin.keys.unwrap_or_else(|| counted().unwrap_or(1));
-        if let Some(why) = best.shortcoming(origin, keys) {
+        if let Some(why) = best.shortcoming(inventory, keys) {
             say(format_args!("{}: kept, as {why}", path.display()));
             if is_intact(disk, path, inventory, true) {
-                best.add(origin, keys);
+                best.add(inventory, keys);
             }
         } else {
             place.discard(path)?;
@@ -120,7 +131,7 @@ fn tell_other_sources(folder: &Path, own: &Origin, all: &[Backup]) {
     others.remove(&source_name(own, all));
     for name in others {
         say(format_args!(
-            "{}: --keep leaves the backups of '{}' alone",
+            "{}: --keep leaves the backups of '{}' alone. If that is this server, give that name to --source-name",
             folder.display(),
             printable(name.as_bytes())
         ));

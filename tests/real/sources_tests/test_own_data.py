@@ -4,6 +4,7 @@ import contextlib
 import pathlib
 import re
 import signal
+import tempfile
 from typing import Any
 
 from cluster_nodes import DARTER, PATIENCE, Node, until
@@ -53,6 +54,36 @@ class Backups(ImportTest):
         primary.stop()
         replica.ask("REPLICAOF", "NO", "ONE")
         self.assertEqual({self.backup(replica.address, "--keep", 1)}, self.present())
+
+    def test_a_detached_replica_does_not_succeed_a_running_primary(self) -> None:
+        primary = self.cluster.server(DARTER)
+        replica = self.follow(DARTER, primary)
+        self.backup(primary.address)
+        replica.ask("REPLICAOF", "NO", "ONE")
+        self.assertIn("another server", self.assert_tool(1, "backup", self.backups, "--from", replica.address, "--keep", 1))
+        primary.ask("REPLICAOF", "127.0.0.1", replica.port)
+        until("the link", lambda: figure(replica, "connected_slaves") == 1)
+        self.assertEqual({self.backup(replica.address, "--keep", 1)}, self.present())
+
+    def test_a_tunnel_to_another_running_server_is_another_source(self) -> None:
+        # The path of a socket has to be short.
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        sockets = [folder / name for name in ("orders", "pages")]
+        servers = [self.cluster.server(DARTER, ["--unixsocket", str(path)]) for path in sockets]
+        until("some uptime", lambda: figure(servers[1], "uptime_in_seconds") >= 3)
+        tunnel = folder / "tunnel"
+        tunnel.symlink_to(sockets[0])
+        self.backup(str(tunnel))
+        tunnel.unlink()
+        tunnel.symlink_to(sockets[1])
+        self.assertIn("another server", self.assert_tool(1, "backup", self.backups, "--from", tunnel, "--keep", 1))
+
+    def test_the_last_backup_of_a_large_key_stays(self) -> None:
+        server = self.cluster.server(DARTER)
+        server.ask("RPUSH", "jobs", *range(10_000))
+        full = self.backup(server.address)
+        run(server, "FLUSHALL; SET heartbeat 1")
+        self.assertEqual({self.backup(server.address, "--keep", 1), full}, self.present())
 
     def test_a_cluster_is_recognized_at_any_node(self) -> None:
         for node in self.nodes(DARTER, 2):
@@ -155,6 +186,16 @@ class Restores(ImportTest):
         self.assertEqual(target.ask("GET", "a"), "new")
 
 
+class Moves(ImportTest):
+    def test_a_drain_evicts_only_on_request(self) -> None:
+        nodes = self.nodes(DARTER, 2, ["--maxmemory", "40mb", "--maxmemory-policy", "allkeys-lru"])
+        for node, tag in zip(nodes, "ba"):
+            node.ask("EVAL", "for i = 1, 24000 do redis.call('set', KEYS[1] .. i, string.rep('v', 1000)) end", 1, f"{{{tag}}}")
+        self.assertIn("would evict keys", self.assert_tool(1, "cluster", "drain", nodes[1].address))
+        self.assertEqual([node.ask("DBSIZE") for node in nodes], [24000] * 2)
+        self.assert_tool(0, "cluster", "drain", nodes[1].address, "--risk-evictions")
+
+
 class Imports(ImportTest):
     def await_end_of_mode(self, target: Node) -> None:
         until("the end of import mode", lambda: target.ask("CONFIG", "GET", "import-mode")[1] == "no")
@@ -202,6 +243,16 @@ class Imports(ImportTest):
             target.ask("SET", "own", 1)
             self.assert_import(status, source, target, "--once", *options)
             self.assertEqual(target.ask("GET", "own"), "1")
+
+    def test_a_part_does_not_go_on_over_the_writes_of_clients(self) -> None:
+        for key in ("a", "another"):
+            source, target = self.pair()
+            source.ask("SET", "a", 1)
+            self.start(source, target, "--match", "a*").kill()
+            self.await_end_of_mode(target)
+            target.ask("SET", key, "own")
+            self.assertIn("--replace", self.assert_import(1, source, target, "--once", "--match", "a*"))
+            self.assertEqual(target.ask("GET", key), "own")
 
     def test_an_operators_import_mode_outlasts_its_connections(self) -> None:
         target = self.cluster.server(DARTER, ["--import-mode", "yes"])

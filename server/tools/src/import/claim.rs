@@ -5,7 +5,7 @@
 //! If the tool ends before the switch, the target leaves import mode by itself, and adds its count of changes to the mark.
 
 use super::SAME_SERVER;
-use super::comparison::only_on_target;
+use super::comparison::{Comparison, Notes, only_on_target};
 use super::heartbeat::Heartbeat;
 use crate::complain;
 use crate::live::census::{count_selected, databases};
@@ -119,6 +119,23 @@ fn has_data(source: &mut Side, target: &mut Side) -> Result<bool> {
     let of_target = Definitions::read_target(target, detail, &[&of_source])?;
     let conflicts = of_source.conflicts(&of_target, &Definitions::default(), target, detail)?;
     Ok(!conflicts.is_empty())
+}
+
+/// True if the import would overwrite or delete one of the target's selected keys.
+fn would_change_keys(source: &mut Side, target: &mut Side) -> Result<bool> {
+    let notes = &mut Notes::default();
+    let mut scanner = Scanner::begin(target)?;
+    while let Some(keys) = scanner.next(target)? {
+        let mut comparison = Comparison {
+            source,
+            target,
+            notes,
+        };
+        if !comparison.differing(keys)?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The word in the mark that names the process of one server. None if the server hides its run ID.
@@ -239,8 +256,10 @@ impl Claim {
             return Ok(None);
         }
         let unfinished = Unfinished::read(target)?;
-        // Clients may have moved in. Those of a target that gets only some keys have been writing all along.
-        let is_given_up = unfinished.has_later_writes && target.selection.is_whole();
+        // Clients may have moved in. A target that gets only some keys has had writers all along, so only those keys tell.
+        let is_given_up = unfinished.has_later_writes
+            && (target.selection.is_whole()
+                || !self.is_held() && would_change_keys(source, target)?);
         let stored = match unfinished.mark {
             Some(_) if is_given_up => None,
             None if self.has_successor(target)? => self.mark.clone(),

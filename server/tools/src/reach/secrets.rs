@@ -1,6 +1,8 @@
 //! Keeps the passwords of the command line out of all output. A URL may also stand where a file belongs, or in no place at all, and
 //! is then repeated by an error. So the words are examined before anything knows their meaning.
 
+use data::ordered::ColdSort;
+use std::cmp::Reverse;
 use std::ffi::OsString;
 use std::sync::OnceLock;
 
@@ -69,7 +71,10 @@ pub(crate) fn remember(arguments: &[OsString]) {
 }
 
 fn without(secrets: &[Secret], text: String) -> String {
-    secrets.iter().fold(text, |text, secret| {
+    // If one password ends with another, replacing the shorter first would leave the beginning of the longer.
+    let mut longest_first = Vec::from_iter(secrets);
+    longest_first.cold_sort_by_key(|secret| Reverse(secret.text.len()));
+    longest_first.iter().fold(text, |text, secret| {
         text.replace(&secret.text, secret.replacement)
     })
 }
@@ -82,6 +87,14 @@ pub(crate) fn hide(text: String) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_password_that_ends_with_another_is_hidden_whole() {
+        let words = ["redis://one@a", "redis://:topone@b"];
+        let secrets = Vec::from_iter(words.into_iter().flat_map(secrets_in));
+        let shown = without(&secrets, words.join(" "));
+        assert_eq!(shown, "redis://***@a redis://***@b");
+    }
 
     #[test]
     fn only_logins_and_queries_are_hidden() {

@@ -27,7 +27,8 @@ use persistence::snapshot::merge::Merge;
 use runtime::clock::unix_now;
 use std::io::{BufWriter, Write};
 
-const MOVED_ITEMS: &str = "perhaps keys or elements that were renamed or moved while the keys were read one after the other";
+const MOVED_ITEMS: &str =
+    "any keys or elements that were renamed or moved while the keys were read one after the other";
 
 pub(super) struct Scan<'a> {
     pub(super) wanted: &'a BackupOptions,

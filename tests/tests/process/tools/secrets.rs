@@ -1,7 +1,7 @@
 //! Other users of the machine can read neither a tool's passwords nor the data that it writes.
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt, chown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -51,6 +51,14 @@ fn the_files_of_a_tool_are_private_and_belong_to_the_owner_of_a_prepared_directo
     ));
     let manifest = format!("{prepared}/appendonlydir/appendonly.aof.manifest");
     assert_eq!(fs::metadata(manifest).expect("it exists").uid(), owner);
+    let shared = scene.path("shared");
+    fs::create_dir(&shared).expect("the name is free");
+    if chown(&shared, Some(0), Some(4242)).is_ok() {
+        fs::set_permissions(&shared, PermissionsExt::from_mode(0o770)).expect("it exists");
+        run_without_mask(&format!("restore {backups} --into {shared}"));
+        let snapshot = fs::metadata(format!("{shared}/dump.rdb")).expect("it exists");
+        assert_eq!((snapshot.gid(), snapshot.mode() & 0o777), (4242, 0o660));
+    }
     let written = [scene.path("all"), new, format!("{prepared}/appendonlydir")];
     for path in written.iter().flat_map(|root| tree(root.as_ref())) {
         let mode = path.metadata().expect("it exists").mode();
