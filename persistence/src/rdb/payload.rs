@@ -44,7 +44,7 @@ fn dump_with(
 }
 
 /// Encodes a value in the oldest version that is written and has its type. The expiries of a hash's fields are left out.
-/// The payload of an ambiguous stream must not leave this server, except through [`crate::snapshot::commands::restore_by_entries`].
+/// The payload of an ambiguous stream must not leave this server, except through `restore_by_entries`.
 pub fn dump_portably(value: ValueRef<'_>) -> Vec<u8> {
     let mut payload = vec![0];
     let layout = values::write_within_version(
