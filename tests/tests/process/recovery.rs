@@ -228,6 +228,21 @@ fn a_start_without_the_aof_does_not_go_back_to_an_older_snapshot() {
 
 #[test]
 #[ignore = "starts the server"]
+fn a_start_that_passes_over_the_aof_and_gets_no_write_abandons_nothing() {
+    let scene = Scene::new("passed-over");
+    let commands = ["SET key 1", "SAVE", "INCR key"];
+    run_and_stop(open(&scene, "yes"), &commands, "NOSAVE");
+    // These are the files of Redis, in a copy that has the snapshot as its newest file.
+    fs::remove_file(scene.path("appendonlydir/appendonly.aof.after")).expect("it was written");
+    let snapshot = fs::File::open(scene.path("dump.rdb")).expect("it was saved");
+    let later = snapshot.set_modified(std::time::SystemTime::now() + Duration::from_secs(60));
+    later.expect("the time can be set");
+    run_and_stop(open(&scene, "no"), &["GET key"], "SAVE");
+    assert_eq!(get(&mut open(&scene, "yes").1, b"key"), "2");
+}
+
+#[test]
+#[ignore = "starts the server"]
 fn a_server_does_not_append_without_a_lock() {
     let scene = Scene::new("no-locks");
     let command = without_locks(scene.folder());

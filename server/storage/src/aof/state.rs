@@ -62,7 +62,7 @@ pub struct AppendOnlyState {
     takes_log: AtomicBool,
     /// Replay of an append-only file.
     pub replay: Replay,
-    /// A folder that was not continued at the start, and that the next snapshot leaves behind.
+    /// A folder that was not continued at the start, and that the next snapshot with writes leaves behind.
     pub(crate) to_abandon: Mutex<Option<Folder>>,
     /// Lock that keeps other servers from appending to the same files.
     lock: Mutex<Option<FilesLock>>,

@@ -3,7 +3,7 @@
 //! The times of the files can't tell: a copy of the directory has arbitrary ones, and a server that appends also ends with a
 //! snapshot. So the folder records two facts:
 //! - The **outdated snapshot**: the fingerprint of the last snapshot that the folder has gone on from.
-//! - That it is **abandoned**: a server has gone on without it. This outlasts the deletion of that server's snapshot.
+//! - That it is **abandoned**: a server has taken writes without it. This outlasts the deletion of that server's snapshot.
 
 use super::state::Phase;
 use crate::Storage;
@@ -81,12 +81,15 @@ pub(super) fn resume(disk: &dyn Disk, folder: &Folder) {
     }
 }
 
-/// Records what a snapshot that was just saved means for the folder. No write follows a snapshot that `is_last`.
-pub(crate) fn note_snapshot(storage: &Storage, snapshot: &Path, is_last: bool) {
+/// Records what a snapshot that was just saved means for the folder. No write follows a snapshot that `is_last`. It has
+/// `changes` since the start of the server.
+pub(crate) fn note_snapshot(storage: &Storage, snapshot: &Path, is_last: bool, changes: u64) {
     let (disk, state) = (&*storage.disk, &storage.append_only);
     match state.phase() {
         Phase::On if !is_last => outdate(disk, &super::load::folder(&state.settings()), snapshot),
         Phase::On | Phase::Beginning => {}
+        // The start may have passed over a newer folder by mistake. Without a write, the next start can still correct that.
+        Phase::Off if changes == 0 => {}
         Phase::Off => {
             let folder = state.to_abandon.lock().clone();
             // Another server may have begun to append meanwhile.

@@ -203,8 +203,6 @@ fn choose_without_log(storage: &Storage, settings: &Settings, has_snapshot: bool
         tracing::warn!(
             file = %path, "The append-only folder {path} is newer than {snapshot}, but appendonly is no: its later writes are not loaded"
         );
-    } else {
-        succession::abandon(disk, &folder);
     }
     Recovery::Snapshot
 }
