@@ -15,7 +15,7 @@ use crate::disk::{Disk, FilesLock, folder_of};
 /// End of the temporary name of a folder's first manifest.
 pub(crate) const FIRST_MANIFEST: &str = ".first.manifest";
 
-/// A fact about the listed files, which an empty file beside them records. Redis would not keep it in the manifest.
+/// A fact about the listed files, which a file beside them records. Redis would not keep it in the manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Marker {
     /// A server has gone on without the files, so they may lack later writes.
@@ -99,7 +99,8 @@ impl Folder {
         self.file(&format!("{}.after", self.name))
     }
 
-    fn marker_path(&self, marker: Marker) -> PathBuf {
+    /// Path of a marker's file.
+    pub fn marker_path(&self, marker: Marker) -> PathBuf {
         let extension = match marker {
             Marker::Abandoned => "abandoned",
             Marker::FailedSync => "unsynced",

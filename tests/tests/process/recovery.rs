@@ -243,6 +243,19 @@ fn a_start_that_passes_over_the_aof_and_gets_no_write_abandons_nothing() {
 
 #[test]
 #[ignore = "starts the server"]
+fn an_abandoned_aof_counts_again_once_redis_has_appended_to_it() {
+    let scene = Scene::new("resumed-by-redis");
+    let commands = ["SET key 1", "CONFIG SET appendonly no", "SET other 1"];
+    run_and_stop(open(&scene, "yes"), &commands, "SAVE");
+    let path = scene.path("appendonlydir/appendonly.aof.1.incr.aof");
+    let mut appended = fs::read(&path).expect("it was written");
+    appended.extend(b"*2\r\n$4\r\nINCR\r\n$3\r\nkey\r\n");
+    fs::write(&path, appended).expect("it can be written");
+    assert_eq!(get(&mut open(&scene, "yes").1, b"key"), "2");
+}
+
+#[test]
+#[ignore = "starts the server"]
 fn a_server_does_not_append_without_a_lock() {
     let scene = Scene::new("no-locks");
     let command = without_locks(scene.folder());

@@ -4,6 +4,8 @@
 //! snapshot. So the folder records two facts:
 //! - The **outdated snapshot**: the fingerprint of the last snapshot that the folder has gone on from.
 //! - That it is **abandoned**: a server has taken writes without it. This outlasts the deletion of that server's snapshot.
+//!
+//! Each record describes the files that it is about. So it lapses when Redis, which keeps no such records, has changed them.
 
 use super::state::Phase;
 use crate::Storage;
@@ -65,9 +67,36 @@ pub(super) fn outdate(disk: &dyn Disk, folder: &Folder, snapshot: &Path) {
     let _ = file.and_then(|mut file| file.write(line.as_bytes()));
 }
 
-/// Records that the folder is abandoned.
-pub(crate) fn abandon(disk: &dyn Disk, folder: &Folder) {
-    if let Err(error) = folder.set_marker(disk, Marker::Abandoned) {
+/// A line with the name and the size of each listed file.
+fn listing(disk: &dyn Disk, folder: &Folder) -> String {
+    let manifest = folder.read_manifest(disk).ok().flatten();
+    let files = manifest.iter().flat_map(Manifest::files);
+    let lines = files.map(|file| {
+        let size = disk.size(&folder.file(&file.name)).unwrap_or(0);
+        format!("{} {size}\n", file.name)
+    });
+    lines.collect()
+}
+
+/// True if the folder was abandoned, and no server has appended to it since.
+pub(crate) fn is_abandoned(disk: &dyn Disk, folder: &Folder) -> bool {
+    let recorded = disk.open(&folder.marker_path(Marker::Abandoned));
+    let recorded = recorded.and_then(io::read_to_string);
+    recorded.is_ok_and(|recorded| recorded == listing(disk, folder))
+}
+
+/// Records that the folder is abandoned. Its files must be closed.
+pub(super) fn abandon(disk: &dyn Disk, folder: &Folder) {
+    if is_abandoned(disk, folder) {
+        return;
+    }
+    let record = || {
+        let mut file = disk.create(&folder.marker_path(Marker::Abandoned))?;
+        file.write(listing(disk, folder).as_bytes())?;
+        file.sync()?;
+        disk.sync_folder(folder.path())
+    };
+    if let Err(error) = record() {
         let path = folder.path().display();
         tracing::warn!(file = %path, "Can't mark the append-only folder {path} as abandoned: {error}. Move it away, or a start may load its old data");
     }

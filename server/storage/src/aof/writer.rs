@@ -460,14 +460,16 @@ impl Writer {
 
     fn close(&mut self) {
         // The file is also closed for a full sync, after which it goes on.
-        if self.appender.listed_position().is_some() && !self.settings().append_only.appendonly {
-            succession::abandon(&*self.storage.disk, self.appender.folder());
-        }
+        let is_abandoned =
+            self.appender.listed_position().is_some() && !self.settings().append_only.appendonly;
         self.write_pending();
         self.await_sync();
         self.end_label();
         if let Err(error) = self.appender.close() {
             tracing::warn!(file = %self.file(), "Fail to fsync the AOF file: {error}");
+        }
+        if is_abandoned {
+            succession::abandon(&*self.storage.disk, self.appender.folder());
         }
         self.is_open = false;
         self.notes.interrupt();

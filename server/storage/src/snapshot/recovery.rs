@@ -24,7 +24,6 @@ use crate::snapshot::{leftovers, load};
 use crate::{Storage, aof};
 use config::Settings;
 use engine::shard::DbIndex;
-use persistence::aof::folder::Marker;
 use persistence::aof::manifest::Manifest;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
@@ -74,7 +73,7 @@ impl Recovery {
         let manifest = aof::load::manifest(storage, settings)?;
         if let Some(manifest) = manifest.filter(|manifest| manifest.files().next().is_some()) {
             let snapshot = settings.snapshot.dbfilename.as_path();
-            let is_superseded = folder.has_marker(&*storage.disk, Marker::Abandoned)
+            let is_superseded = succession::is_abandoned(&*storage.disk, &folder)
                 && has_snapshot == Ok(true)
                 && !succession::is_outdated(&*storage.disk, &folder, snapshot);
             return Ok(if is_superseded {
@@ -175,7 +174,7 @@ fn choose_without_log(storage: &Storage, settings: &Settings, has_snapshot: bool
         );
         return without_log;
     }
-    if folder.has_marker(disk, Marker::Abandoned) {
+    if succession::is_abandoned(disk, &folder) {
         if !has_snapshot {
             tracing::warn!(
                 file = %path, "The append-only folder {path} is abandoned, as appendonly was turned off. Starting without its data"
