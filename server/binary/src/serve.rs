@@ -53,7 +53,6 @@ fn run(launched: &mut Launched) -> Result<(), Ended> {
         0 => automatic_cores(available_cores()),
         cores => cores,
     };
-    check_address_space(&settings)?;
     reports::info::budgets::warn_of_low_limit(&settings, cores);
     let certificates = Certificates::load(&settings)?;
     open_files::prepare(&mut settings, cores)?;
@@ -127,20 +126,6 @@ fn run(launched: &mut Launched) -> Result<(), Ended> {
         remove_unfinished(&process, &settings);
     }
     Ok(ended?)
-}
-
-/// Refuses a `maxmemory` that the server could never reach. It would abort when it is nearly full, instead of evicting.
-fn check_address_space(settings: &Settings) -> Result<(), String> {
-    let maxmemory = settings.memory.maxmemory.bytes();
-    match config::resources::usable_address_space() {
-        Some(usable) if usable < maxmemory => Err(format!(
-            "maxmemory is {} MiB, but the limit of address space leaves only {} MiB. Lower maxmemory, or raise `ulimit -v` and `ulimit -d` \
-             (LimitAS= and LimitDATA= of systemd)",
-            maxmemory >> 20,
-            usable >> 20
-        )),
-        _ => Ok(()),
-    }
 }
 
 fn processor_lists(threads: &Threads) -> processors::Lists {

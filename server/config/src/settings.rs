@@ -87,6 +87,16 @@ impl Settings {
             .or_else(|| self.conflict_with_protection())
             .or_else(|| self.conflict_with_reserve())
             .or_else(|| self.conflict_with_forwarding())
+            .or_else(|| self.conflict_with_address_space())
+    }
+
+    /// Under such a limit an allocation would fail before anything is evicted or refused.
+    fn conflict_with_address_space(&self) -> Option<(&'static str, &'static str)> {
+        let usable = crate::resources::usable_address_space()?;
+        (usable < self.memory.maxmemory.bytes()).then_some((
+            "maxmemory",
+            "it is above the limit of address space. Lower it, or raise `ulimit -v` and `ulimit -d` (LimitAS= and LimitDATA= of systemd)",
+        ))
     }
 
     /// Moves values that are accepted but out of range to the nearest valid ones, silently as Redis does.

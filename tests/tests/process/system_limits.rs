@@ -38,9 +38,13 @@ fn a_cache_evicts_under_a_limit_of_address_space() {
 
 #[test]
 #[ignore = "starts the server"]
-fn a_maxmemory_beyond_the_address_space_stops_the_start() {
+fn a_maxmemory_beyond_the_address_space_is_refused() {
     let (status, log) = run_to_end_by(with_address_space(320), &["--maxmemory", "300mb"]);
     assert!(status == 1 && log.contains("ulimit -v"), "{status} {log}");
+    let server = Server::by(with_address_space(320), 1, &[]);
+    let set = [&b"CONFIG"[..], b"SET", b"maxmemory", b"300mb"];
+    let reply = say(&mut connect(server.address()), &set).to_string();
+    assert!(reply.contains("ulimit -v"), "{reply}");
 }
 
 /// systemd's `@system-service` lacks that call.
