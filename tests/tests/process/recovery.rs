@@ -140,8 +140,6 @@ fn a_newer_append_only_folder_that_is_not_loaded_causes_a_warning() {
         say(&mut client, &[b"SET", b"appended", b"1"]);
         say(&mut client, &[b"WAITAOF", b"1", b"0", b"0"]);
     }
-    // Redis leaves no record of the snapshot.
-    fs::remove_file(scene.path("appendonlydir/appendonly.aof.after")).expect("it was written");
     let snapshot = fs::File::open(scene.path("dump.rdb")).expect("it was saved");
     let earlier = snapshot.set_modified(std::time::SystemTime::UNIX_EPOCH);
     earlier.expect("the time can be set");
@@ -210,20 +208,14 @@ fn an_abandoned_aof_brings_no_deleted_key_back() {
 
 #[test]
 #[ignore = "starts the server"]
-fn a_start_without_the_aof_does_not_go_back_to_an_older_snapshot() {
-    let scene = Scene::new("older-snapshot");
-    run_and_stop(
-        open(&scene, "yes"),
-        &["SET key 1", "SAVE", "INCR key"],
-        "NOSAVE",
-    );
-    assert_eq!(get(&mut open(&scene, "no").1, b"key"), "2");
-
-    // A snapshot that the operator puts there is loaded. The times of files are coarse, so some time has to pass.
-    std::thread::sleep(Duration::from_millis(20));
-    fs::remove_file(scene.path("dump.rdb")).expect("it was saved");
-    fs::copy(scene.path("dump.rdb.removed.1"), scene.path("dump.rdb")).expect("it was kept");
-    assert_eq!(get(&mut open(&scene, "no").1, b"key"), "1");
+fn the_snapshot_of_an_idle_server_does_not_supersede_an_abandoned_aof() {
+    let scene = Scene::new("idle-snapshot");
+    let commands = ["SET key 1", "CONFIG SET appendonly no"];
+    run_and_stop(open(&scene, "yes"), &commands, "NOSAVE");
+    for _ in 0..2 {
+        run_and_stop(open(&scene, "no"), &[], "SAVE");
+    }
+    assert_eq!(get(&mut open(&scene, "yes").1, b"key"), "1");
 }
 
 #[test]

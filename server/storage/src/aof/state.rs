@@ -62,8 +62,8 @@ pub struct AppendOnlyState {
     takes_log: AtomicBool,
     /// Replay of an append-only file.
     pub replay: Replay,
-    /// A folder that was not continued at the start, and that the next snapshot with writes leaves behind.
-    pub(crate) to_abandon: Mutex<Option<Folder>>,
+    /// The folder that the start has not continued, or that was closed since. A snapshot with writes abandons it.
+    pub(crate) left_behind: Mutex<Option<super::succession::LeftBehind>>,
     /// Lock that keeps other servers from appending to the same files.
     lock: Mutex<Option<FilesLock>>,
 }

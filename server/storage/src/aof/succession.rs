@@ -40,16 +40,6 @@ pub(crate) fn is_outdated(disk: &dyn Disk, folder: &Folder, snapshot: &Path) -> 
     recorded.is_ok_and(|recorded| Some(recorded) == fingerprint(disk, snapshot))
 }
 
-/// True if the snapshot was put in its place after the folder had recorded it, as a restored backup is.
-pub(crate) fn is_restored(folder: &Folder, snapshot: &Path) -> bool {
-    let changed = |path: &Path| {
-        path.metadata()
-            .ok()
-            .map(|file| (file.ctime(), file.ctime_nsec()))
-    };
-    changed(snapshot) > changed(&folder.outdated_snapshot_path())
-}
-
 /// True if a listed file was modified after the snapshot. That is only a hint.
 pub(crate) fn seems_newer(folder: &Folder, manifest: &Manifest, snapshot: &Path) -> bool {
     let modified = |path: &Path| path.metadata().and_then(|file| file.modified()).ok();
@@ -110,29 +100,40 @@ pub(super) fn resume(disk: &dyn Disk, folder: &Folder) {
     }
 }
 
-/// Records what a snapshot that was just saved means for the folder. No write follows a snapshot that `is_last`. It has
-/// `changes` since the start of the server.
-pub(crate) fn note_snapshot(storage: &Storage, snapshot: &Path, is_last: bool, changes: u64) {
+/// A folder that this server does not append to.
+#[derive(Clone, Debug)]
+pub(crate) struct LeftBehind {
+    pub(crate) folder: Folder,
+    /// True if the folder has later data than that with which this server has started.
+    pub(crate) is_later: bool,
+}
+
+/// Records what a snapshot that was just saved means for the folder. The snapshot has `changes` since the start of the server.
+pub(crate) fn note_snapshot(storage: &Storage, snapshot: &Path, changes: u64) {
     let (disk, state) = (&*storage.disk, &storage.append_only);
     match state.phase() {
-        Phase::On if !is_last => outdate(disk, &super::load::folder(&state.settings()), snapshot),
-        Phase::On | Phase::Beginning => {}
-        // The start may have passed over a newer folder by mistake. Without a write, the next start can still correct that.
-        Phase::Off if changes == 0 => {}
+        Phase::On => outdate(disk, &super::load::folder(&state.settings()), snapshot),
+        Phase::Beginning => {}
         Phase::Off => {
-            let folder = state.to_abandon.lock().clone();
+            let Some(LeftBehind { folder, is_later }) = state.left_behind.lock().clone() else {
+                return;
+            };
             // Another server may have begun to append meanwhile.
-            if let Some(folder) = folder
-                && let Ok(Some(_lock)) = folder.lock(disk)
-            {
+            let Ok(Some(_lock)) = folder.lock(disk) else {
+                return;
+            };
+            // The start may have passed over the folder by mistake. Without a write, the next start can still correct that.
+            if changes > 0 {
                 abandon(disk, &folder);
+            } else if is_later {
+                outdate(disk, &folder, snapshot);
             }
         }
     }
 }
 
 /// Gives a file that a start passes over a second name, as it is going to be replaced. Only an operator may delete stored data.
-pub(crate) fn keep_file(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+pub(super) fn keep_file(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     // An earlier start has kept it.
     if path.metadata().is_ok_and(|file| file.nlink() > 1) {
         return Ok(());

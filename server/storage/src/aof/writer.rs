@@ -10,7 +10,7 @@ mod writing;
 
 use crate::Storage;
 use crate::aof::orders::{Increment, Order};
-use crate::aof::succession;
+use crate::aof::succession::{self, LeftBehind};
 use crate::aof::writer::group_commit::GroupCommit;
 use crate::log::pressure;
 use crate::log::pressure::Speed;
@@ -469,7 +469,13 @@ impl Writer {
             tracing::warn!(file = %self.file(), "Fail to fsync the AOF file: {error}");
         }
         if is_abandoned {
-            succession::abandon(&*self.storage.disk, self.appender.folder());
+            let folder = self.appender.folder().clone();
+            succession::abandon(&*self.storage.disk, &folder);
+            // A full disk refuses the record, so each later snapshot tries again.
+            *self.storage.append_only.left_behind.lock() = Some(LeftBehind {
+                folder,
+                is_later: false,
+            });
         }
         self.is_open = false;
         self.notes.interrupt();

@@ -17,7 +17,7 @@
 //! Redis looks only at the files that `appendonly` names. After a change of it, Redis starts with old data or with none.
 
 use crate::aof::load::LogEnd;
-use crate::aof::succession;
+use crate::aof::succession::{self, LeftBehind};
 use crate::replication::members::identity::FormerMember;
 use crate::snapshot::load::{Loader, load_front};
 use crate::snapshot::{leftovers, load};
@@ -174,12 +174,19 @@ fn choose_without_log(storage: &Storage, settings: &Settings, has_snapshot: bool
         );
         return without_log;
     }
+    let file = snapshot.as_path();
+    let is_later = !has_snapshot || succession::is_outdated(disk, &folder, file);
+    let leave_behind = |is_later| {
+        let folder = folder.clone();
+        *storage.append_only.left_behind.lock() = Some(LeftBehind { folder, is_later });
+    };
     if succession::is_abandoned(disk, &folder) {
-        if !has_snapshot {
+        if is_later {
             tracing::warn!(
                 file = %path, "The append-only folder {path} is abandoned, as appendonly was turned off. Starting without its data"
             );
         }
+        leave_behind(is_later);
         return without_log;
     }
     // Without save points no snapshot would ever supersede the folder, so each start would bring deleted keys back.
@@ -189,16 +196,12 @@ fn choose_without_log(storage: &Storage, settings: &Settings, has_snapshot: bool
         );
         return without_log;
     }
-    *storage.append_only.to_abandon.lock() = Some(folder.clone());
+    leave_behind(has_snapshot && is_later);
     if !has_snapshot {
         return Recovery::LogOnce(manifest);
     }
-    let file = snapshot.as_path();
-    let is_outdated = succession::is_outdated(disk, &folder, file);
-    if is_outdated && !succession::is_restored(&folder, file) {
-        return Recovery::LogOnce(manifest);
-    }
-    if is_outdated || succession::seems_newer(&folder, &manifest, file) {
+    // An older snapshot is loaded all the same, as that is how a backup is restored.
+    if succession::seems_newer(&folder, &manifest, file) {
         tracing::warn!(
             file = %path, "The append-only folder {path} is newer than {snapshot}, but appendonly is no: its later writes are not loaded"
         );
@@ -358,16 +361,12 @@ fn load_log_once(loader: &Loader<'_>, manifest: &Manifest) -> Result<(), String>
     storage.append_only.hold_folder(&*storage.disk, &folder)?;
     let mut end = apply_journal(storage, settings, manifest)?;
     storage.append_only.release_folder();
-    // The next save replaces the snapshot, to which the operator may have meant to go back.
-    let snapshot = &settings.snapshot.dbfilename;
-    succession::keep_file(&*storage.disk, snapshot.as_path())
-        .map_err(|error| format!("Can't keep the outdated {snapshot}: {error}"))?;
     tracing::warn!(
-        file = %path, "No snapshot is as new as the append-only folder: loading {path}. With appendonly no it is not written to, and \
+        file = %path, "There is no snapshot, but an append-only folder: loading {path}. With appendonly no it is not written to, and \
          the next snapshot supersedes it"
     );
     aof::load::load_files(loader, manifest, &mut end).map_err(|why| {
-        format!("{why}. The folder {path} is only read because no snapshot is as new: move it away to start without its data")
+        format!("{why}. The folder {path} is only read because there is no snapshot: move it away to start without data")
     })
 }
 

@@ -70,8 +70,8 @@ pub fn start(
         );
         if let (Some(path), Outcome::Saved) = (dump, outcome) {
             shared.graphs.save_beside(&*shared.disk, &path);
-            let (is_last, changes) = (purpose == Purpose::Final, for_thread.cut().changes);
-            crate::aof::succession::note_snapshot(&shared, &path, is_last, changes);
+            let changes = for_thread.cut().changes;
+            crate::aof::succession::note_snapshot(&shared, &path, changes);
         }
         for_thread.end(outcome);
         shared.threads.wake(initiator);

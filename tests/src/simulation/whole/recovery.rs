@@ -35,12 +35,6 @@ impl Files {
     pub(super) fn check(self, mut history: History, names: &[String]) -> Result<(), Failure> {
         let mut settings = Settings::default();
         settings.append_only.appendonly = self.is_aof;
-        if !self.is_aof {
-            // A start would prefer an AOF that has gone on from the snapshot.
-            let row = config::catalogue::find(b"appenddirname").expect("the parameter exists");
-            let assigned = row.assign(&mut settings, &[b"unused"]);
-            assigned.expect("the name is valid");
-        }
         let server = SimulatedServer::start(Setup {
             disk: self.disk,
             ..Setup::new(2, settings)
