@@ -217,7 +217,9 @@ impl<'a> ShardContext<'a> {
         if !self.shard.is_large_for_cache(self.caller, bytes) {
             return Ok(());
         }
-        let room = self.shard.room_in_cache() as usize;
+        // Redis accepts any size, so only what would leave next to nothing is refused.
+        const PERCENT: u64 = 90;
+        let room = self.shard.room_in_cache(PERCENT) as usize;
         if bytes > room
             && (self.shard.can_never_fit(bytes) || bytes.saturating_sub(present(self)) > room)
         {

@@ -287,15 +287,16 @@ fn a_short_command_does_not_empty_the_cache_for_a_value_that_can_never_fit() {
             "{command}"
         );
     }
-    // These would fit only in place of nearly all keys.
-    let limit = count(&mut client, "memory", "maxmemory");
-    let free = limit - count(&mut client, "memory", "used_memory_data");
-    for command in [
-        format!("SETRANGE large {free} x"),
-        format!("CMS.INITBYDIM large {} 1", free / 4),
-    ] {
-        let reply = ask(&mut client, &command);
-        assert!(matches!(reply, Reply::Error(_)), "{command}");
+    // These would fit only in place of most keys, or of protected ones.
+    let sketch = ask(
+        &mut client,
+        &format!("CMS.INITBYDIM large {} 1", LIMIT * 2 / 3 / 4),
+    );
+    assert!(matches!(sketch, Reply::Error(_)), "{sketch}");
+    let (_server, mut guarded) = cache(1, "allkeys-lru", &["--maxmemory-protect", "prefix:job"]);
+    for (key, fits) in [("job", true), ("large", false)] {
+        let reply = ask(&mut guarded, &format!("SETRANGE {key} {} x", LIMIT / 2));
+        assert_eq!(reply.number().is_some(), fits, "{key}: {reply}");
     }
     assert_eq!(ask(&mut client, "DBSIZE"), Reply::Integer(1000));
 }

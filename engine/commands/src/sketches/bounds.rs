@@ -14,6 +14,8 @@ use engine::value::sketches::{Pages, Sketch};
 const MOST_RESERVED_BYTES: u64 = 2 << 30;
 /// Like any write, a command may exceed `maxmemory` by a little: by this many bytes.
 const LEAST_ROOM_BYTES: u64 = 64 << 10;
+/// Share of a full cache that one command may reserve.
+const PERCENT_OF_CACHE: u64 = 50;
 /// With a tier, cells may have this many times `maxmemory` even in a small container. Their index then takes about half of `maxmemory`.
 const TIERED_FACTOR: u64 = 13;
 /// Work that any command may do.
@@ -60,7 +62,7 @@ fn room_in_memory(context: &mut ShardContext<'_>, max_bytes: u64) -> usize {
             .available_memory
             .saturating_sub(shard.used_memory())
     } else if shard.evicts() {
-        shard.room_in_cache()
+        shard.room_in_cache(PERCENT_OF_CACHE)
     } else {
         limit.saturating_sub(shard.used_memory())
     };

@@ -229,13 +229,15 @@ impl Shard {
             && bytes as u64 + self.eviction.ledger.reserve() > self.limits.max_memory
     }
 
-    /// Bytes of a cache that one short command may take: those that are free, or half of what eviction can free. So a wrong digit in
-    /// a capacity or an offset does not empty the cache.
-    pub fn room_in_cache(&self) -> u64 {
+    /// Bytes of a cache that one short command may take: those that are free, or `percent` of what eviction can free. So a wrong
+    /// digit in a capacity or an offset does not empty the cache.
+    pub fn room_in_cache(&self, percent: u64) -> u64 {
         let ledger = &self.eviction.ledger;
         let limit = self.limits.max_memory.saturating_sub(ledger.withheld());
         let evictable = limit.saturating_sub(ledger.reserve() + ledger.protected_bytes());
-        limit.saturating_sub(self.used_memory()).max(evictable / 2)
+        limit
+            .saturating_sub(self.used_memory())
+            .max(evictable / 100 * percent)
     }
 
     /// True if a client's write that makes a value of this size may need more than [`Shard::room_in_cache`].
