@@ -13,21 +13,26 @@ use super::reach::identity::Mode;
 use super::reach::location::Address;
 use super::reach::nodes::nodes;
 use super::reach::reply::{field, figure, printable};
+use data::resp::value_reader::ValueLimits;
+use peers::blocking::{BlockingPeer, PeerOptions};
 use persistence::backup::inventory::Origin;
 use persistence::backup::listing::{Backup, backups, time_in_name};
 use persistence::disk::Disk;
 use persistence::rdb::crc64::crc64;
-use std::io::ErrorKind;
-use std::net::{TcpStream, ToSocketAddrs};
-use std::os::unix::net::UnixStream;
+use std::io::{self, ErrorKind};
+use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::time::Duration;
 
 /// The fields of INFO that name a process, or a history of data that replicas share and snapshots keep.
 const ID_FIELDS: [&str; 3] = ["run_id", "master_replid", "master_replid2"];
 
-/// Time for a connection to the server of an earlier backup.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Options for a connection to the server of an earlier backup.
+const PROBE: PeerOptions = PeerOptions {
+    timeout: Duration::from_secs(2),
+    buffer: 1024,
+    limits: ValueLimits::DEFAULT,
+};
 
 /// The source of a new backup.
 pub(super) struct Lineage {
@@ -125,14 +130,13 @@ impl Lineage {
             return false;
         }
         if origin.source.contains('/') {
-            return UnixStream::connect(&origin.source).is_ok();
+            return is_running(|| BlockingPeer::connect_unix(origin.source.as_ref(), PROBE));
         }
-        // The connection carries nothing, so no password goes to an address from a file.
         let mut addresses = origin.source.to_socket_addrs().into_iter().flatten();
         addresses.any(|address| {
             let as_replica = format!(":ip={},port={},", address.ip(), address.port());
             !self.info.contains(&as_replica)
-                && TcpStream::connect_timeout(&address, PROBE_TIMEOUT).is_ok()
+                && is_running(|| BlockingPeer::connect(&[address], None, PROBE))
         })
     }
 
@@ -152,6 +156,17 @@ impl Lineage {
         origin.source_place = Some(self.place);
         origin.source_ids = self.ids;
     }
+}
+
+/// True if a server still accepts connections after it has answered or closed a first one. Linux accepts connections for some
+/// milliseconds after the death of a process that used io_uring, and then resets them.
+fn is_running(connect: impl Fn() -> io::Result<BlockingPeer>) -> bool {
+    let Ok(mut peer) = connect() else {
+        return false;
+    };
+    // There is no login, so no password goes to an address from a file. Any outcome ends the wait.
+    let _ = peer.send(&[b"PING"]).and_then(|()| peer.reply());
+    connect().is_ok()
 }
 
 /// The origins of those backups whose inventories can be read.
