@@ -79,7 +79,7 @@ pub struct Process {
     /// State of search that the shards share.
     pub(crate) search: crate::search::Shared,
     /// Number of runs of memcached's `flush_all` that have begun and not ended.
-    pub(crate) flushes: std::sync::atomic::AtomicUsize,
+    pub(crate) flushes: AtomicUsize,
     clients: ClientCounts,
     /// The state of the shutdown.
     pub shutdown: Shutdown,
