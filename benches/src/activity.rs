@@ -32,9 +32,8 @@ impl Activity {
         };
         Ok(Activity {
             ticks: stat("eventloop_cycles")? as f64,
-            // Earlier builds, which are measured for comparison, lack these two.
-            messages: stat("total_core_messages").map_or(f64::NAN, |count| count as f64),
-            loans: stat("total_core_visits").map_or(f64::NAN, |count| count as f64),
+            messages: stat("total_core_messages")? as f64,
+            loans: stat("total_core_loans")? as f64,
             sleeps: machine::sleeps(server.pid())? as f64,
             // Without persistence Darter calls `write` only on the eventfd of a sleeping core; sockets use `send`.
             wakes: machine::writes(server.pid())? as f64,

@@ -12,7 +12,7 @@ use crate::Failure;
 enum Dialect {
     /// Those of Redis.
     Redis,
-    /// Those of Redis, and `--shards`.
+    /// Those of Redis, and `--cores`.
     Darter,
     /// Those of memcached, whose protocol it also speaks.
     Memcached,
@@ -102,7 +102,7 @@ impl Contestant {
             Dialect::Own => {}
         }
         if self.has_shards() {
-            command.args(["--shards", &shards.to_string()]);
+            command.args(["--cores", &shards.to_string()]);
         }
         command.args(
             self.more
@@ -149,7 +149,7 @@ mod tests {
         let darter: Contestant = "new=/somewhere/darter".parse().unwrap();
         assert_eq!((redis.has_shards(), darter.has_shards()), (false, true));
         assert!(words(&redis.command(address, 2)).ends_with(&["--io-threads".into(), "2".into()]));
-        assert!(words(&darter.command(address, 2)).ends_with(&["--shards".into(), "2".into()]));
+        assert!(words(&darter.command(address, 2)).ends_with(&["--cores".into(), "2".into()]));
         assert!("no path".parse::<Contestant>().is_err());
         assert!("empty=".parse::<Contestant>().is_err());
     }

@@ -18,7 +18,7 @@ fn load_with(darter_options: &str, options: &str) -> Command {
     let mut command = Command::new(program);
     let server = format!("darter={darter} {darter_options}");
     command.args(["--server", server.trim_end()]);
-    command.args("--format markdown --rounds 1 --keys 100 --io-threads 1 --shards 2".split(' '));
+    command.args("--format markdown --rounds 1 --keys 100 --io-threads 1 --cores 2".split(' '));
     command.args(options.split(' '));
     command
 }

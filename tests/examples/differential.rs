@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use darter_tests::differential::{Options, Outcome, run};
 
-const USAGE: &str = "usage: differential [--seed N] [--commands N] [--shards N] [--mismatches N] [--episode N] \
+const USAGE: &str = "usage: differential [--seed N] [--commands N] [--cores N] [--mismatches N] [--episode N] \
                      [--group NAME].. [--without COMMAND]..";
 
 /// Number of commands listed as the ones with the fewest successful calls.
@@ -34,7 +34,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Option<Options> {
         match option.as_str() {
             "--seed" => options.seed = value.parse().ok()?,
             "--commands" => options.commands = value.parse().ok()?,
-            "--shards" => options.shards = value.parse().ok()?,
+            "--cores" => options.shards = value.parse().ok()?,
             "--mismatches" => options.mismatches = value.parse().ok()?,
             "--episode" => options.episode = Some(value.parse().ok()?),
             "--group" => options.groups.push(value),

@@ -41,7 +41,7 @@ class Node(ServerProcess):
 
     def arguments(self) -> list[str]:
         # Nodes of one cluster may have different numbers of shards.
-        is_free = pathlib.Path(self.program).name.startswith("darter") and {"--shards", "--cores"}.isdisjoint(self.options)
+        is_free = pathlib.Path(self.program).name.startswith("darter") and "--cores" not in self.options
         shards = 1 + self.port % 3 if is_free else 0
         fixed = ["--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0"]
         return [*fixed, *self.options, *own_options(self.program, shards)]

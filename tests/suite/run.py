@@ -45,7 +45,7 @@ def options():
     """Parses the command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", type=pathlib.Path, help="server to test (default: the release build of darter)")
-    parser.add_argument("--shards", type=int, help="number of shards; 0 omits --shards (default for darter: 3)")
+    parser.add_argument("--cores", type=int, help="number of cores; 0 omits --cores (default for darter: 3)")
     parser.add_argument("--suite", type=pathlib.Path, help="sources of Redis (default: those cached by tests/suite/fetch)")
     parser.add_argument("--units", help="units or folders to run, separated by commas; units that are not in units.tsv need --mode")
     parser.add_argument("--mode", choices=lists.MODES, help="mode to run (default: ext, own and mix)")
@@ -115,7 +115,7 @@ def setup(chosen):
     server = (chosen.server or target() / "release/darter").absolute()
     if not os.access(server, os.X_OK) or not server.is_file():
         raise SystemExit(f"no server at {server}: cargo build --release, or give --server")
-    shards = chosen.shards if chosen.shards is not None else (3 if server.name.startswith("darter") else 0)
+    shards = chosen.cores if chosen.cores is not None else (3 if server.name.startswith("darter") else 0)
     suite = (chosen.suite or cached_suite()).absolute()
     if not (suite / "tests/test_helper.tcl").is_file():
         raise SystemExit(f"no Redis test suite in {suite}")

@@ -28,7 +28,7 @@ BUS_OFFSET = 10000
 
 def own_options(server, shards):
     """Options for darter only: the number of shards, and DARTER_OPTIONS, for example `--io-backend epoll`."""
-    options = ["--shards", str(shards)] if shards else []
+    options = ["--cores", str(shards)] if shards else []
     if pathlib.Path(server).name.startswith("darter"):
         options += os.environ.get("DARTER_OPTIONS", "").split()
     return options

@@ -116,7 +116,7 @@ class TlsNode(Node):
     """A server whose `port` is its TLS port."""
 
     def arguments(self) -> list[str]:
-        shards = flags("shards", 3) if self.program == DARTER else []
+        shards = flags("cores", 3) if self.program == DARTER else []
         return [*flags("port", 0, *CERTIFICATES, *BETWEEN_SERVERS), *super().arguments(), *shards]
 
     def ports(self) -> list[str]:

@@ -39,7 +39,7 @@ REFERENCE_AT_EVEN_PORTS = [
 def wrapper(server, shards, reference=None):
     """Text of src/redis-server. If there is a `reference`, it is started instead for even ports.
 
-    The server expects the configuration file as its first argument. --shards comes before the flags of a test, because
+    The server expects the configuration file as its first argument. --cores comes before the flags of a test, because
     some tests expect an error about a last flag without a value. --version and the like allow no other argument.
     """
     lines = ["#!/bin/sh"]

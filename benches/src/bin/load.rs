@@ -12,7 +12,7 @@ use darter_benches::scenario::{CONNECTIONS, Plan, Scenario, check_row};
 use darter_benches::table::Table;
 
 const USAGE: &str = "usage: load [--server NAME=PATH[ ARGS]].. [--scenario NAME].. [--row NAME].. [--command NAME].. [--seconds N] \
-                     [--rounds N] [--keys N] [--growth-keys N] [--pipeline N].. [--shards N].. [--connections N] [--io-threads N] \
+                     [--rounds N] [--keys N] [--growth-keys N] [--pipeline N].. [--cores N].. [--connections N] [--io-threads N] \
                      [--processors N] [--format text|markdown] [--chart FILE.svg]";
 
 /// The command line.
@@ -82,7 +82,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Options, Failure> {
             "--seconds" => plan.length = Duration::try_from_secs_f64(number(&value)?)?,
             "--rounds" => plan.rounds = number(&value)?,
             "--keys" => plan.keys = number(&value)?,
-            "--shards" => plan.shards.push(number(&value)?),
+            "--cores" => plan.shards.push(number(&value)?),
             "--command" => plan.commands.push(value),
             "--row" => {
                 check_row(&value)?;

@@ -38,7 +38,7 @@ fn each_core_has_one_thread_and_one_ring_after_a_load() -> io::Result<()> {
         b"REDIS0004\x00\x03key\x05value\xff",
     )?;
     let mut child = Command::new(env!("CARGO_BIN_EXE_darter"))
-        .args(["--port", "0", "--unixsocket", "socket", "--shards"])
+        .args(["--port", "0", "--unixsocket", "socket", "--cores"])
         .arg(SHARDS.to_string())
         .current_dir(&folder)
         .stdout(Stdio::piped())

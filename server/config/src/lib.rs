@@ -27,6 +27,7 @@ pub mod help;
 pub mod identity;
 pub mod load;
 pub mod memory_size;
+mod migration;
 pub mod parameter;
 pub mod query;
 pub mod redis_file;

@@ -8,7 +8,7 @@ use super::parameter::{Marks, Parameter};
 use super::settings::Settings;
 use super::topic::general::os_text;
 use super::value::Reason;
-use super::{catalogue, redis_file, toml_file};
+use super::{catalogue, migration, redis_file, toml_file};
 use data::resp::words;
 use std::collections::HashMap;
 use std::io::Read;
@@ -178,6 +178,7 @@ impl Loader {
     }
 
     fn text(&mut self, text: &[u8], origin: &Origin) -> Result<(), Fatal> {
+        let text = &migration::migrate(text);
         if toml_file::is_toml(text) {
             return toml_file::directives(text, origin)?
                 .into_iter()
@@ -360,7 +361,7 @@ fn unknown(name: &[u8]) -> Reason {
     ]
     .contains(&name);
     let name = name.split(|byte| *byte == b'=').next().unwrap_or_default();
-    match catalogue::nearest(name) {
+    match migration::new_name(name).or_else(|| catalogue::nearest(name)) {
         Some(near) if !known => format!(
             "{bad}: '{}', did you mean '{near}'?",
             String::from_utf8_lossy(name)

@@ -63,7 +63,7 @@ type Assign = fn(&mut Settings, &[&[u8]], &Kind) -> Result<(), Reason>;
 pub struct Parameter {
     /// Name that CONFIG REWRITE uses.
     pub name: &'static str,
-    /// Older name of the same parameter.
+    /// Another name that Redis has for the same parameter.
     pub alias: Option<&'static str>,
     /// Description for `--help`, in one or two sentences.
     pub about: &'static str,
@@ -116,13 +116,6 @@ impl Parameter {
     /// True if both settings have the same value for this parameter.
     pub fn same(&self, one: &Settings, other: &Settings) -> bool {
         (self.same)(one, other)
-    }
-
-    /// The name that a rewrite adds to a file. For a parameter that Darter has renamed this is the former name, so that the release
-    /// before can still read the file.
-    pub(crate) fn first_released_name(&self) -> &'static str {
-        let former = self.alias.filter(|_| self.marks.has(Marks::DARTER));
-        former.unwrap_or(self.name)
     }
 
     /// Name and alias.

@@ -11,7 +11,7 @@ use super::replace::replace;
 use super::settings::Settings;
 use super::topic::general::os_text;
 use super::value::{Reason, ValueLine};
-use super::{catalogue, toml_file, toml_rewrite};
+use super::{catalogue, migration, toml_file, toml_rewrite};
 use data::resp::words;
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
@@ -90,7 +90,7 @@ pub fn rewrite(settings: &Settings, source: &Source, extras: &Extras) -> Result<
     let path = source.path().ok_or(Fault::NoFile)?;
     let old = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        read => read?,
+        read => migration::migrate(&read?),
     };
     // A node of a cluster has its role in nodes.conf, and would not start with `replicaof`.
     let mut settings = settings.clone();
@@ -140,11 +140,7 @@ pub fn save_role(settings: &Settings, source: &Source) -> Result<(), Fault> {
 /// New text of a `redis.conf`, in which only the lines of this parameter are changed.
 fn text_with(old: &[u8], row: &Parameter, settings: &Settings) -> Vec<u8> {
     let mut page = Page::read_verbatim(old);
-    page.put(
-        row.name,
-        row.name,
-        row.lines(settings, &settings.defaults()),
-    );
+    page.put(row.name, row.lines(settings, &settings.defaults()));
     page.into_text()
 }
 
@@ -162,7 +158,7 @@ pub fn sentinel_text(
     users: Vec<Vec<u8>>,
     lines: &[String],
 ) -> Vec<u8> {
-    let mut page = Page::read(old);
+    let mut page = Page::read(&migration::migrate(old));
     let extras = Extras {
         users: Some(users),
         everything: false,
@@ -178,11 +174,7 @@ pub fn sentinel_text(
 pub fn with_sentinel_lines(old: &[u8], lines: &[String], users: Option<Vec<Vec<u8>>>) -> Vec<u8> {
     let mut page = Page::read_verbatim(old);
     if let Some(users) = users {
-        page.put(
-            "user",
-            "user",
-            users.into_iter().map(ValueLine::needed).collect(),
-        );
+        page.put("user", users.into_iter().map(ValueLine::needed).collect());
     }
     page.put_sentinel(lines);
     page.into_text()
@@ -209,15 +201,11 @@ fn put_parameters(
                     Vec::from_iter(texts.filter(|text| !text.is_empty()).map(ValueLine::needed));
             }
         }
-        let written = match page.has_line_of(row.name) {
-            true => row.name,
-            false => row.first_released_name(),
-        };
-        page.put(row.name, written, lines);
+        page.put(row.name, lines);
     }
     if let Some(users) = extras.user_lines(settings) {
         let line = |rule: &Vec<u8>| ValueLine::needed(rule.clone());
-        page.put("user", "user", users.iter().map(line).collect());
+        page.put("user", users.iter().map(line).collect());
     }
 }
 
@@ -266,22 +254,11 @@ impl Page {
         self.lines.push(kept);
     }
 
-    /// True if a line has the parameter under this very name, and not under its alias.
-    fn has_line_of(&self, name: &str) -> bool {
-        let mut numbers = self.uses.get(name.as_bytes()).into_iter().flatten();
-        numbers.any(|number| {
-            let mut words = self.lines[*number].split(u8::is_ascii_whitespace);
-            words
-                .next()
-                .is_some_and(|first| first.eq_ignore_ascii_case(name.as_bytes()))
-        })
-    }
-
-    /// Replaces all lines of a name. The new lines begin with `written`.
-    fn put(&mut self, name: &str, written: &str, lines: Vec<ValueLine>) {
+    /// Replaces all lines of a name.
+    fn put(&mut self, name: &str, lines: Vec<ValueLine>) {
         let mut old = self.uses.remove(name.as_bytes()).unwrap_or_default();
         for line in lines {
-            let text = [written.as_bytes(), b" ", &line.text].concat();
+            let text = [name.as_bytes(), b" ", &line.text].concat();
             match old.pop_front() {
                 Some(number) => self.lines[number] = text,
                 None if line.needed => self.append(text),
@@ -411,21 +388,6 @@ mod tests {
         );
         assert_eq!(rewritten(&new, &settings), new);
         assert_eq!(read(new.as_bytes()), settings);
-    }
-
-    #[test]
-    fn a_new_name_of_darter_is_written_only_where_the_file_has_it() {
-        let settings = read(b"cores 4\nserving-cores 2\n");
-        for (old, expected) in [
-            ("shards 3\n", ["shards 4", "local-client-shards 2"]),
-            ("Cores 3\nserving-cores 1\n", ["cores 4", "serving-cores 2"]),
-        ] {
-            let new = rewritten(old, &settings);
-            let lines = new
-                .lines()
-                .filter(|line| line.contains("shards ") || line.contains("cores "));
-            assert_eq!(Vec::from_iter(lines), expected);
-        }
     }
 
     #[test]

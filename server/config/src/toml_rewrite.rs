@@ -137,8 +137,7 @@ impl Page {
             }
         }
         if let Some(value) = value {
-            let row = catalogue::find(name.as_bytes());
-            self.append(row.map_or(name, |row| row.first_released_name()), value);
+            self.append(name, value);
         }
     }
 

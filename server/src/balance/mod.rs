@@ -75,7 +75,7 @@ pub(crate) const MODULE: Module = Module {
 /// State shared by all cores.
 pub struct Balance {
     /// For tests that choose the core of each client: all cores are active, and no partition moves.
-    /// Clients move only when `local-client-shards` is changed.
+    /// Clients move only when `serving-cores` is changed.
     pub is_fixed: bool,
     layout: Mutex<Layout>,
     /// True while cores take no commands, so that they come to rest for a reassignment.

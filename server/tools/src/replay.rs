@@ -25,7 +25,7 @@ use std::time::Duration;
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
 /// Options of the server. Its limits are wide, as those of the original server are not known.
-const OPTIONS: &str = "--port 0 --unixsocketperm 600 --appendonly yes --auto-aof-rewrite-percentage 0 --logfile log --shards 1 \
+const OPTIONS: &str = "--port 0 --unixsocketperm 600 --appendonly yes --auto-aof-rewrite-percentage 0 --logfile log --cores 1 \
                        --databases 4096 --proto-max-bulk-len 4gb";
 
 /// The working folder of the server, its socket and its process. Folder and process are removed when this is dropped.

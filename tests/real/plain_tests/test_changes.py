@@ -227,7 +227,7 @@ class Pair(PlainTest):
 
     def test_later_writes_are_kept_from_a_silent_primary(self) -> None:
         # The replica moves both clients to one core, where they share a link.
-        self.replica.set("local-client-shards", 1)
+        self.replica.set("serving-cores", 1)
         later = self.connect(self.replica)
         for client in (self.client, later) * 50:
             client("GET n")
@@ -311,7 +311,7 @@ class Pair(PlainTest):
         # The last of a chain forwards to its top, but gets its data from the middle.
         last = self.servers.replicate(self.replica)
         # A core that the client reached only later would have to ask the frozen middle for the top.
-        last.set("plain-local-reads", "yes", "local-client-shards", 3, "shuffle-cores-us", 0)
+        last.set("plain-local-reads", "yes", "serving-cores", 3, "shuffle-cores-us", 0)
         client = self.connect(last)
         client("SET n 0")
         with frozen(self.replica):

@@ -69,7 +69,7 @@ class Clients(TlsTest):
         for version in VERSIONS * 2:
             link = self.records(version, piece=1)
             for cut in range(1, 72):
-                control.ask("CONFIG", "SET", "local-client-shards", 1 + cut % 3)
+                control.ask("CONFIG", "SET", "serving-cores", 1 + cut % 3)
                 wire = link.seal(b"INCR a\r\nIN") + link.seal(b"CR b\r\n")
                 link.send(wire[:cut])
                 link.send(wire[cut:])

@@ -180,7 +180,7 @@ class Alone(ArrayTest):
         self.assert_modelled(primary)
 
     def test_one_shard(self) -> None:
-        self.check_all_copies("--shards 1")
+        self.check_all_copies("--cores 1")
 
     def test_many_shards_and_a_rewrite_as_commands(self) -> None:
         self.check_all_copies(f"{SPREAD} --aof-use-rdb-preamble no")

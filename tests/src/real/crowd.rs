@@ -83,7 +83,7 @@ pub fn at_once(prepare: &[&[&str]], kinds: &[Kind<'_>]) -> Server {
 /// If the server refuses that.
 pub fn move_clients(client: &mut Client, shards: u16, mut goes_on: impl FnMut() -> bool) {
     for serving in (1..=shards).cycle().take_while(|_| goes_on()) {
-        assert!(ask(client, &format!("CONFIG SET local-client-shards {serving}")).is_ok());
+        assert!(ask(client, &format!("CONFIG SET serving-cores {serving}")).is_ok());
         std::thread::sleep(Duration::from_millis(5));
     }
 }

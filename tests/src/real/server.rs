@@ -37,7 +37,7 @@ impl Server {
     /// # Panics
     /// As [`Server::start`].
     pub fn spread(shards: u16) -> Self {
-        Server::with_options(shards, &["--local-client-shards", &shards.to_string()])
+        Server::with_options(shards, &["--serving-cores", &shards.to_string()])
     }
 
     /// As [`Server::start`], with additional options.
@@ -57,7 +57,7 @@ impl Server {
         // Options for all servers of a test run, such as `--io-backend epoll`.
         let more = std::env::var("DARTER_OPTIONS").unwrap_or_default();
         let more: Vec<&str> = more.split_whitespace().collect();
-        let options = [&["--shards", &shards][..], &more, options].concat();
+        let options = [&["--cores", &shards][..], &more, options].concat();
         Server::launch(command, &options)
     }
 

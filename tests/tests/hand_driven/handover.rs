@@ -22,7 +22,7 @@ impl Scene {
             assert!(!reply.starts_with('-'), "{line}: {reply}");
         }
         server.ask(observer, "WATCH to-stay");
-        server.ask(observer, "CONFIG SET local-client-shards 1");
+        server.ask(observer, "CONFIG SET serving-cores 1");
         assert_eq!(server.core_of(mover), 1);
         Scene {
             server,
@@ -164,10 +164,7 @@ fn a_blocked_client_that_moves_ahead_of_a_new_configuration_is_checked() {
     server.ask(operator, "CONFIG SET replica-read-only no");
     assert_eq!(server.ask(mover, "BLPOP b 0"), "");
     server.ask(operator, "WATCH to-stay");
-    server.ask(
-        operator,
-        "CONFIG SET replica-read-only yes local-client-shards 1",
-    );
+    server.ask(operator, "CONFIG SET replica-read-only yes serving-cores 1");
 
     // Core 0 makes the change, but the operator's core does not spread it yet.
     server.hang_before_flush(2);

@@ -39,7 +39,7 @@ fn a_light_load_involves_one_of_64_cores() {
     until_linked(&mut replica);
     let work_of_others = |client: &mut Client| {
         until_active(client, 1);
-        ["total_core_messages", "total_core_visits"].map(|name| count(client, "stats", name))
+        ["total_core_messages", "total_core_loans"].map(|name| count(client, "stats", name))
     };
     // On a busy machine a command can seem long, and get a core of its own for a while.
     until("a round has involved no other core", || {
@@ -79,7 +79,7 @@ fn cores_are_parked_although_they_had_silent_subscribed_and_tracking_clients() {
     let mut trackers = clients(&["HELLO 3", "CLIENT TRACKING ON", "GET cached"]);
     let mut client = connect(server.address());
     until_active(&mut client, 8);
-    ask(&mut client, "CONFIG SET local-client-shards 0");
+    ask(&mut client, "CONFIG SET serving-cores 0");
     until_active(&mut client, 1);
     assert_eq!(ask(&mut client, "PUBLISH news hello").number(), Some(8));
     ask(&mut client, "SET cached 1");
@@ -105,10 +105,7 @@ fn blocked_clients_watches_and_expiries_follow_their_keys() {
             count(&mut client, "clients", "blocked_clients") == 2
         });
         ask(&mut client, "SET e 1 PX 200");
-        ask(
-            &mut client,
-            &format!("CONFIG SET local-client-shards {cores}"),
-        );
+        ask(&mut client, &format!("CONFIG SET serving-cores {cores}"));
         until("the keys have moved", || {
             (0..8).map(|it| holder(&mut client, it)).max() == Some(cores - 1)
         });
@@ -149,7 +146,7 @@ fn packed_commands_keep_their_order_among_others_on_a_replica_and_in_a_replay() 
         "yes",
         "--enable-debug-command",
         "yes",
-        "--local-client-shards",
+        "--serving-cores",
         "8",
         "--repl-diskless-sync-delay",
         "0",
@@ -202,7 +199,7 @@ fn a_message_follows_the_notifications_of_earlier_writes() {
 #[test]
 #[ignore = "starts the server"]
 fn a_core_that_is_parked_with_unlinked_vectors_falls_asleep() {
-    let server = Server::with_options(2, &["--save", "", "--local-client-shards", "2"]);
+    let server = Server::with_options(2, &["--save", "", "--serving-cores", "2"]);
     let mut client = connect(server.address());
     ask(
         &mut client,
@@ -211,7 +208,7 @@ fn a_core_that_is_parked_with_unlinked_vectors_falls_asleep() {
     for number in 0..2000_u128 {
         client.queue(&format!("HSET doc:{number} v {:064}", number.pow(11)));
     }
-    flush(client.queue("CONFIG SET local-client-shards 1"));
+    flush(client.queue("CONFIG SET serving-cores 1"));
     until_active(&mut client, 1);
     // A thread that spins is always running or ready to run, however busy the machine is.
     let status = format!("/proc/{}/stat", server.thread_of_core(1));

@@ -155,7 +155,7 @@ fn a_server_does_not_start_without_permission() {
         allow(&path, case.mode);
         let _ = std::fs::remove_file(scene.0.join("log"));
         let options = scene.options(case.flags);
-        let options = [&["--shards", "2"], &words(&options)[..]].concat();
+        let options = [&["--cores", "2"], &words(&options)[..]].concat();
         let (status, _) = run_to_end_by(bound_by_permissions(), &options);
         assert_eq!(status, 1, "{}: {}", case.what, scene.log());
         assert_eq!(scene.told(case.told), 1, "{}: {}", case.what, scene.log());

@@ -265,7 +265,7 @@ fn damaged_files_are_reported_and_kept() {
         let before = files(&scene.0);
         let folder = scene.path("");
         let options = [
-            &["--shards", "2", "--dir", &folder, "--save", ""],
+            &["--cores", "2", "--dir", &folder, "--save", ""],
             case.flags,
         ]
         .concat();
@@ -290,7 +290,7 @@ fn unreadable_files_are_reported() {
     let scene = Scene::new("unreadable");
     std::fs::create_dir(scene.0.join("dump.rdb")).expect("the directory can be created");
     let folder = scene.path("");
-    let (status, log) = run_to_end(&["--shards", "2", "--dir", &folder, "--appendonly", "no"]);
+    let (status, log) = run_to_end(&["--cores", "2", "--dir", &folder, "--appendonly", "no"]);
     assert!(
         status == 1 && log.contains("/dump.rdb: Is a directory"),
         "{status} {log}"

@@ -135,7 +135,7 @@ fn a_client_that_reads_late_gets_all_replies() {
 fn clients_of_the_unix_socket_use_several_cores() {
     let path = std::env::temp_dir().join(format!("darter-handover-{}.sock", std::process::id()));
     let path = path.to_str().unwrap();
-    let server = Server::with_options(4, &["--unixsocket", path, "--local-client-shards", "3"]);
+    let server = Server::with_options(4, &["--unixsocket", path, "--serving-cores", "3"]);
     // The port may accept connections before the file exists. A reply comes only after all listeners are open.
     ask(&mut connect(server.address()), "PING");
     let mut sockets = [(); 3].map(|()| UnixStream::connect(path).unwrap());
@@ -151,6 +151,6 @@ fn clients_of_the_unix_socket_use_several_cores() {
             .iter()
             .all(|core| !info(&mut client, "cores", core).contains("clients=0"))
     });
-    assert_eq!(count(&mut client, "server", "darter_local_client_cores"), 3);
+    assert_eq!(count(&mut client, "server", "darter_serving_cores"), 3);
     std::fs::remove_file(path).unwrap();
 }

@@ -454,7 +454,7 @@ fn refused_writes_and_lost_replicas_are_reported_until_a_reset() {
 #[test]
 #[ignore = "starts processes"]
 fn an_analysis_finds_what_fills_the_memory_while_partitions_move() {
-    let mut server = Monitored::start("--shards 16 --shuffle-cores-us 2000");
+    let mut server = Monitored::start("--cores 16 --shuffle-cores-us 2000");
     for line in [
         "DEBUG POPULATE 200000 user 100",
         "DEBUG POPULATE 100000 secret 10",
@@ -695,7 +695,7 @@ fn the_port_follows_its_parameters() {
     );
     fs::write(&file, lines).expect("the file can be written");
     for (more, message) in [
-        (&["--shards", "1"], "correct http-port or http-bind"),
+        (&["--cores", "1"], "correct http-port or http-bind"),
         (&["--with-sentinel", &file], "is the server's http-port"),
     ] {
         let options = [

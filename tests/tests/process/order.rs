@@ -279,7 +279,7 @@ fn a_single_client_borrows_sleeping_cores() {
             let reply = ask(&mut client, &format!("INCR k{key}"));
             assert_eq!(reply.number(), Some(value));
         }
-        count(&mut client, "stats", "total_core_visits") >= 100
+        count(&mut client, "stats", "total_core_loans") >= 100
     });
 }
 

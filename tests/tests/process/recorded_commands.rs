@@ -465,7 +465,7 @@ fn no_file_causes_a_crash() {
             "yes",
             "--proto-max-bulk-len",
             "1mb",
-            "--shards",
+            "--cores",
             "3",
         ];
         let (status, said) = run_to_end(&options);

@@ -70,7 +70,7 @@ fn until_served(server: &Server) {
 fn an_endless_script_can_be_killed_and_others_are_served() {
     let server = server();
     assert_eq!(
-        ask(&mut connect(&server), "CONFIG SET local-client-shards 4"),
+        ask(&mut connect(&server), "CONFIG SET serving-cores 4"),
         "+OK"
     );
     until("all cores serve", || {

@@ -207,7 +207,7 @@ fn redis_reads_what_config_rewrite_writes() {
     let mut client = connect(server.address());
     assert!(ask(&mut client, "CONFIG REWRITE").is_ok());
     let text = read(&scene, "redis.conf");
-    for own in ["shards", "rdb-version", "pubsub-gather-ms"] {
+    for own in ["cores", "rdb-version", "pubsub-gather-ms"] {
         assert!(!text.contains(own), "{text}");
     }
     let mut command = Command::new("redis-server");

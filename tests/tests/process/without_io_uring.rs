@@ -89,11 +89,7 @@ fn a_core_that_fails_during_the_load_ends_the_process() {
 #[ignore = "starts processes"]
 fn cores_with_io_uring_and_epoll_work_together() {
     let scene = Scene::new("few-rings");
-    let server = Server::by(
-        with_few_rings(scene.folder()),
-        8,
-        &["--local-client-shards", "8"],
-    );
+    let server = Server::by(with_few_rings(scene.folder()), 8, &["--serving-cores", "8"]);
     let mut client = connect(server.address());
     let cores = info(&mut client, "server", "darter_io_cores");
     assert_eq!(cores, "io_uring=4,epoll=4");

@@ -74,7 +74,7 @@ pub(super) fn light(testbed: &Testbed<'_>) -> Result<Table, Failure> {
 pub(super) fn serial(testbed: &Testbed<'_>) -> Result<Table, Failure> {
     let (plan, mut columns) = (testbed.plan, testbed.columns(&[SERVING]));
     for Column { contestant, .. } in columns.iter_mut().filter(|it| it.contestant.has_shards()) {
-        *contestant = contestant.with(&["--local-client-shards", &SERVING.to_string()]);
+        *contestant = contestant.with(&["--serving-cores", &SERVING.to_string()]);
     }
     let groups = testbed.start(&columns, Writes::Logged)?;
     let turns = plan.in_turns(&groups, |group| {

@@ -22,9 +22,9 @@ topic! {
     pub struct Threads in threads {
         /// Number of cores: threads that can serve clients and hold keys. 0 uses one for each available processor, or fewer in a
         /// container with little memory.
-        cores: u16 = 0, "cores" / "shards", Kind::Integer(0, 1024), [IMMUTABLE | DARTER];
+        cores: u16 = 0, "cores", Kind::Integer(0, 1024), [IMMUTABLE | DARTER];
         /// Number of cores that serve clients; 0 uses as few as the load allows.
-        serving_cores: u16 = 0, "serving-cores" / "local-client-shards", Kind::Integer(0, 1024), [DARTER];
+        serving_cores: u16 = 0, "serving-cores", Kind::Integer(0, 1024), [DARTER];
         /// Number of cores that hold the keys; 0 follows the load, or `serving-cores` if that is set.
         holding_cores: u16 = 0, "holding-cores", Kind::Integer(0, 1024), [DARTER];
         /// Kernel interface for sockets: io_uring, epoll, or auto for io_uring with epoll on cores for which the kernel

@@ -120,8 +120,6 @@ fn write_own(report: &Report, on_epoll: usize, text: &mut Text) {
         .gauge("darter_serving_cores");
     text.line("darter_holding_cores", server.holding_cores)
         .gauge("darter_holding_cores");
-    // The former name.
-    text.line("darter_local_client_cores", server.serving_cores);
     let on_rings = cores - on_epoll;
     text.line(
         "darter_io_cores",

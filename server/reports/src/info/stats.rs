@@ -153,8 +153,6 @@ stats! {
     core_messages: "total_core_messages" => counter "darter_core_messages_total",
     /// Times that another core borrowed this one instead of waking it.
     core_loans: "total_core_loans" => counter "darter_core_loans_total",
-    // The former name.
-    "total_core_visits" = report.sum.counts.core_loans => counter "darter_core_visits_total",
     /// Times that partitions or clients were assigned to other cores.
     reassignments: "total_core_reassignments" => counter "darter_core_reassignments_total",
     /// Times that a client has moved to another core.

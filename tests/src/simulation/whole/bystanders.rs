@@ -285,7 +285,7 @@ pub(super) fn operate(link: &mut Link, dice: &mut Random, clients: &[String], pl
         think(dice);
         let client = &clients[dice.below(clients.len() as u64) as usize];
         link.send(&match dice.below(10) {
-            0..3 => format!("CONFIG SET local-client-shards {}", dice.below(5)),
+            0..3 => format!("CONFIG SET serving-cores {}", dice.below(5)),
             3 => format!("CLIENT UNBLOCK {client}"),
             4 => format!("CLIENT PAUSE 2 {}", one_of(dice, &["WRITE", "ALL"])),
             5 => "CLIENT LIST".into(),

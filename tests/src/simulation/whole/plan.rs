@@ -62,7 +62,7 @@ pub(super) struct Plan {
 pub(super) enum Layout {
     /// All cores are active, and nothing moves.
     Fixed,
-    /// By the load, or by this value of `local-client-shards`.
+    /// By the load, or by this value of `serving-cores`.
     Serving(u16),
     /// This many cores hold the keys, and all others serve.
     Holding(u16),
@@ -186,7 +186,7 @@ impl Plan {
         set(PARAMETER, "0");
         match self.layout {
             Layout::Fixed => {}
-            Layout::Serving(cores) => set("local-client-shards", &cores.to_string()),
+            Layout::Serving(cores) => set("serving-cores", &cores.to_string()),
             Layout::Holding(cores) => {
                 set("serving-cores", "64");
                 set("holding-cores", &cores.to_string())

@@ -33,7 +33,7 @@ use crate::simulation::{Failure, linear};
 const COUNTERS: [&str; 8] = [
     "total_commands_processed",
     "total_core_messages",
-    "total_core_visits",
+    "total_core_loans",
     "total_core_reassignments",
     "total_client_handovers",
     "evicted_keys",

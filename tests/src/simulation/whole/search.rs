@@ -26,7 +26,7 @@ pub(super) fn add_documents(scene: &mut Scene) {
             }
             (0..burst).for_each(|_| assert_eq!(link.reply(), ":2\r\n"));
             match dice.below(3) {
-                0 => drop(link.ask(&format!("CONFIG SET local-client-shards {}", 1 + dice.below(3)))),
+                0 => drop(link.ask(&format!("CONFIG SET serving-cores {}", 1 + dice.below(3)))),
                 _ => think(dice),
             }
         }

@@ -129,7 +129,7 @@ impl Run {
                 format!("{};{create}", dice.pick(&["FLUSHDB", "FT.DROPINDEX i DD"]))
             }
             34..36 => format!(
-                "CONFIG SET local-client-shards {}",
+                "CONFIG SET serving-cores {}",
                 1 + dice.below(self.shards.into())
             ),
             _ => format!("HSET {key} {}", dice.fields()),

@@ -124,7 +124,7 @@ fn shuffled(kinds: usize, mut random: Random) -> impl Iterator<Item = usize> {
 
 fn do_everything(shards: u16) {
     let options = format!(
-        "--shards {shards} --rdbcompression no --client-output-buffer-limit replica 48mb 0 0"
+        "--cores {shards} --rdbcompression no --client-output-buffer-limit replica 48mb 0 0"
     );
     let mut nodes = cluster([HALVES[0], HALVES[1], "replica 0"], &options);
     let stays = |key: &String| matches!(Slot::of(key.as_bytes()).index(), 0..3000 | 4000..8192);
