@@ -278,7 +278,7 @@ impl Core {
         }
     }
 
-    pub(super) fn register(&self, link: &Link) -> Registration {
+    fn register(&self, link: &Link) -> Registration {
         self.participant
             .links
             .directory

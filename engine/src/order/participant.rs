@@ -326,7 +326,6 @@ impl Participant {
             OpKind::StillBlocked(_)
             | OpKind::Leave(_)
             | OpKind::Bar { .. }
-            | OpKind::Rehome { .. }
             | OpKind::Unlink
             | OpKind::LinkBarrier(_)
             | OpKind::ServeBlocked(_)
@@ -701,7 +700,6 @@ impl Participant {
                 }
             }
             OpKind::Leave(waiter) => self.leave_and_reply(waiter, &mut block.replies),
-            OpKind::Rehome { waiter, home } => answer_flag(self.rehome(waiter, home), block),
             OpKind::ShardTask => {
                 if let Payload::ShardTask(task) = block.take_payload(index) {
                     task.run(&mut self.shard, now);
@@ -781,11 +779,6 @@ fn follows_existing_key(block: &Block, index: usize) -> bool {
         command_of(previous) == command_of(&block.ops[index])
             && !matches!(block.payload(previous), None | Some(Payload::Nothing))
     })
-}
-
-fn answer_flag(flag: bool, block: &mut Block) {
-    let reply = if flag { b":1\r\n" } else { b":0\r\n" };
-    block.replies.extend_from_slice(reply);
 }
 
 /// The lock keys in the words of a group's head.
