@@ -14,6 +14,7 @@
 //!   append-only file needs more.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use engine::resp::spliced;
 use engine::value::string::shared::{SHARED_FROM, SharedBytes};
@@ -99,6 +100,11 @@ impl Backlog {
     /// True if no bytes are kept.
     pub fn is_empty(&self) -> bool {
         self.len == 0
+    }
+
+    /// Number of bytes that are kept although nobody needs them.
+    pub fn limit(&self) -> u64 {
+        self.limit
     }
 
     /// Changes the number of bytes kept.
@@ -214,6 +220,25 @@ impl Backlog {
             slices.push(Slice { piece, from: 0 });
         }
         Some(slices)
+    }
+
+    /// A copy of a part of the stream, which has to be kept.
+    pub(crate) fn copy(&self, range: Range<ReplicationOffset>) -> Vec<u8> {
+        assert!(self.holds(range.start) && self.holds(range.end));
+        let behind = self
+            .pieces
+            .partition_point(|piece| piece.start <= range.start);
+        let pieces = self.pieces.range(behind.saturating_sub(1)..);
+        let all = pieces
+            .map(|piece| (piece.start, &piece.bytes[..]))
+            .chain([(self.tail_start(), &self.tail[..])]);
+        let mut copy = Vec::with_capacity((range.end - range.start) as usize);
+        for (start, bytes) in all.take_while(|(start, _)| *start < range.end) {
+            let place =
+                |offset: ReplicationOffset| bytes.len().min((offset.max(start) - start) as usize);
+            copy.extend_from_slice(&bytes[place(range.start)..place(range.end)]);
+        }
+        copy
     }
 
     fn trim(&mut self) {

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - Before the election nothing is confirmed.
 //! - A list is replaced only after enough members have it (rule 3), behind a fence, or by one that needs more votes (rule 9).
-//! - Copies of a member count once it has got a list of this term. Parts of the stream that come from log files have no lists.
+//! - Copies of a member count once it has got a list of this term. Parts of the stream that a primary reads from log files may lack lists.
 
 use engine::ordered::{ColdSort, OrderedMap, OrderedSet};
 use engine::time::SteadyMillis;

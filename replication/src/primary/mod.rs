@@ -168,14 +168,13 @@ impl Primary {
 
     /// Appends bytes to the stream. Returns the trail they belong to if the append-only file gets them, too.
     pub fn push(&mut self, bytes: &[u8], status: LogStatus) -> Option<TrailNumber> {
-        self.push_pieces(std::iter::once(Piece::Plain(bytes)), bytes.len(), status)
+        self.push_pieces(std::iter::once(Piece::Plain(bytes)), status)
     }
 
-    /// As [`Primary::push`], for pieces with `len` bytes in all.
+    /// As [`Primary::push`], for several pieces.
     pub fn push_pieces<'a>(
         &mut self,
         pieces: impl Iterator<Item = Piece<'a>>,
-        len: usize,
         status: LogStatus,
     ) -> Option<TrailNumber> {
         let start = self.backlog.as_ref()?.end();
@@ -185,20 +184,22 @@ impl Primary {
                 None
             }
             LogStatus::Logged => Some(self.trail.expect(start)),
-            LogStatus::NoData => {
-                self.trail.pass(start, start + len);
-                None
-            }
+            LogStatus::NoData => None,
         };
         self.keep_what_is_needed();
         let backlog = self.backlog.as_mut()?;
         pieces.for_each(|piece| backlog.push_piece(piece));
+        if status == LogStatus::NoData {
+            self.trail.pass(start, backlog);
+        }
         trail
     }
 
     /// Records that a part of the stream was written to `file`.
     pub fn filed(&mut self, file: &Arc<Path>, passage: Passage) {
-        self.trail.push(file, passage);
+        if let Some(backlog) = &self.backlog {
+            self.trail.push(file, passage, backlog);
+        }
         self.keep_what_is_needed();
     }
 
@@ -228,11 +229,12 @@ impl Primary {
             return Err(Refusal::OtherHistory);
         };
         let kept = self.backlog.as_ref().ok_or(Refusal::Missing)?.start();
-        let lead = match from < kept {
-            true => self.trail.lead(from, kept),
-            false => Some((Vec::new(), from)),
+        let older = if from < kept {
+            self.trail.lead(from, kept).ok_or(Refusal::Missing)?
+        } else {
+            Vec::new()
         };
-        let (older, next) = lead.ok_or(Refusal::Missing)?;
+        let next = from.max(kept);
         self.counts.partial += 1;
         let mut replica = replica;
         replica.stage = Stage::Follows { next };

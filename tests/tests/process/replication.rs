@@ -114,6 +114,8 @@ fn a_long_interruption_and_a_restart_need_a_full_resync() {
 #[test]
 #[ignore = "starts the server and redis-server"]
 fn the_append_only_file_replaces_a_short_backlog() {
+    /// The messages of a round fit into the size of the backlog, but its writes don't.
+    const MESSAGES: usize = 100;
     let options = ["--appendonly", "yes", "--repl-backlog-size", "16kb"];
     let server = primary(
         3,
@@ -125,15 +127,18 @@ fn the_append_only_file_replaces_a_short_backlog() {
     let (first, mut own) = (replica(&server, &[]), client(&server));
     let mut replicas = [client(&first), client(&own_kind)];
     replicas.iter_mut().for_each(until_linked);
+    let mut subscribers = [client(&first), client(&own_kind)];
+    for subscriber in &mut subscribers {
+        ask(subscriber, "SUBSCRIBE channel");
+    }
     let writers = Writers::start(server.address(), 2);
     // After a rewrite the earlier writes are no longer in a file.
     for (round, expected) in [2, 2, 4].into_iter().enumerate() {
         for replica in &mut replicas {
             ask(replica, "REPLICAOF 127.0.0.1 1");
         }
-        let end = Instant::now() + seconds() / 4;
-        while Instant::now() < end {
-            ask(&mut own, "PUBLISH channel message");
+        for number in 0..MESSAGES {
+            ask(&mut own, &format!("PUBLISH channel message-{number}"));
             let write = format!("SET result {}", "x".repeat(2000));
             for line in ["MULTI", &write, "PUBLISH channel done", "EXEC"] {
                 ask(&mut own, line);
@@ -151,6 +156,14 @@ fn the_append_only_file_replaces_a_short_backlog() {
         replicas.iter_mut().for_each(until_linked);
         let partial = count(&mut own, "stats", "sync_partial_ok");
         assert_eq!(partial, expected, "after round {round}");
+        // A partial resync also brings the messages, although the file lacks them.
+        let next = |subscriber: &mut Client| subscriber.read().unwrap().to_string();
+        for subscriber in subscribers.iter_mut().filter(|_| round != 1) {
+            for number in 0..MESSAGES {
+                assert!(next(subscriber).contains(&format!("message-{number}")));
+                assert!(next(subscriber).contains("done"));
+            }
+        }
     }
     writers.stop();
     for replica in &mut replicas {

@@ -66,7 +66,7 @@ impl CoreReplication {
         let start = history.offset();
         history.advance(len);
         drop(history);
-        let trail = primary.push_pieces(pieces, len, status);
+        let trail = primary.push_pieces(pieces, status);
         state.note_excess(&primary);
         let cores: CoreSet = primary
             .replicas()

@@ -36,18 +36,12 @@ struct Record {
     start: ReplicationOffset,
     bytes: Vec<u8>,
     states: HashMap<u64, Data>,
-    /// Positions of bytes that change no data. Log files lack them, so replicas that were sent files have empty lines instead.
-    silent: HashSet<usize>,
 }
 
 impl Record {
-    /// True if `bytes` may be the history's contents from byte `from` on.
+    /// True if `bytes` are the history's contents from byte `from` on.
     fn has(&self, from: usize, bytes: &[u8]) -> bool {
-        let known = self.bytes[from..].iter().zip(from..);
-        let may_be = |(byte, (known, at)): (&u8, (&u8, usize))| {
-            byte == known || *byte == b'\n' && self.silent.contains(&at)
-        };
-        bytes.iter().zip(known).all(may_be)
+        self.bytes[from..].starts_with(bytes)
     }
 
     fn end(&self) -> ReplicationOffset {
@@ -69,7 +63,6 @@ impl Chronicle {
             start: position.offset,
             bytes: Vec::new(),
             states: HashMap::from([(position.offset.0, data)]),
-            silent: HashSet::new(),
         };
         self.record.entry(position.id).or_insert(record);
     }
@@ -116,14 +109,6 @@ impl Chronicle {
             );
         }
         Ok(())
-    }
-
-    /// Records that the last bytes written at `position` change no data.
-    pub(super) fn note_silence(&mut self, position: StreamPosition, len: usize) {
-        if let Some(record) = self.record.get_mut(&position.id) {
-            let from = (position.offset - record.start) as usize;
-            record.silent.extend(from..from + len);
-        }
     }
 
     /// Checks `bytes` that a replica passes on after receiving them at `position`.

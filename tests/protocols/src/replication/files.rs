@@ -38,7 +38,7 @@ impl Files {
 
     fn bytes(&self, part: Older) -> Vec<u8> {
         match part {
-            Older::Silence(len) => vec![b'\n'; len as usize],
+            Older::Copied(bytes) => bytes,
             Older::Written { file, at, len } => {
                 let found = self.all.iter().find(|(name, _)| *name == file);
                 let (_, bytes) = found.expect("the index names only files that exist");
@@ -50,7 +50,7 @@ impl Files {
     /// Data for a replica from these parts of the stream.
     pub(super) fn read(&self, mut older: Vec<Older>, around: &Around) -> Vec<u8> {
         if around.is_broken(Fault::SilenceLeftOut) {
-            older.retain(|part| !matches!(part, Older::Silence(_)));
+            older.retain(|part| !matches!(part, Older::Copied(_)));
         }
         older
             .into_iter()

@@ -125,17 +125,10 @@ impl Server {
 
     /// Appends a command that changes no data to the stream.
     pub(super) fn put_silence(&mut self, words: &[&str], around: &mut Around) {
-        let bytes = command(words);
-        let position = self.record_and_feed(&bytes, LogStatus::NoData, around);
-        around.chronicle.note_silence(position, bytes.len());
+        self.record_and_feed(&command(words), LogStatus::NoData, around);
     }
 
-    fn record_and_feed(
-        &mut self,
-        bytes: &[u8],
-        status: LogStatus,
-        around: &mut Around,
-    ) -> StreamPosition {
+    fn record_and_feed(&mut self, bytes: &[u8], status: LogStatus, around: &mut Around) {
         let (id, offset) = (self.history.id(), self.history.offset());
         let position = StreamPosition { id, offset };
         let result = around
@@ -143,7 +136,6 @@ impl Server {
             .write(position, bytes, Some(self.keeper.logged));
         around.note(result);
         self.feed(bytes, status);
-        position
     }
 
     /// Appends bytes to the history and to the backlog.

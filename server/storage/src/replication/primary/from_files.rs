@@ -9,8 +9,6 @@ use std::path::Path;
 
 /// Bytes read from the file at once.
 const BLOCK: usize = 256 << 10;
-/// Empty line. It counts as a byte of the stream, but is no command.
-const SILENCE: u8 = b'\n';
 
 /// Sends older parts of the stream to the replica `peer`. After an error the pipe is broken.
 pub fn copy_older(disk: &dyn Disk, older: &[Older], peer: &str, mut pipe: PipeWriter) {
@@ -25,15 +23,13 @@ pub fn copy_older(disk: &dyn Disk, older: &[Older], peer: &str, mut pipe: PipeWr
 
 fn copy(disk: &dyn Disk, older: &[Older], pipe: &mut PipeWriter) -> io::Result<()> {
     for part in older {
-        let (copied, len) = match part {
+        match part {
             Older::Written { file, at, len } => {
-                let bytes = disk.open_at(file, *at)?.take(*len);
-                (io::copy(&mut { bytes }, pipe)?, *len)
+                if io::copy(&mut disk.open_at(file, *at)?.take(*len), pipe)? < *len {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
             }
-            Older::Silence(len) => (io::copy(&mut io::repeat(SILENCE).take(*len), pipe)?, *len),
-        };
-        if copied < len {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            Older::Copied(bytes) => pipe.write_all(bytes)?,
         }
     }
     Ok(())
