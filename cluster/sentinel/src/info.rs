@@ -2,6 +2,7 @@
 //!
 //! Invariant: any bytes have a result. Lines that are missing, cut off or malformed leave their field empty.
 
+use data::resp::info::{fields, replicas};
 use replication::members::Report;
 use replication::restart::AofPosition;
 
@@ -65,16 +66,20 @@ pub(super) struct Info {
 impl Info {
     /// Parses the text.
     pub(super) fn parse(text: &[u8]) -> Info {
-        let mut info = Info::default();
-        for line in text.split(|byte| *byte == b'\n') {
-            let Ok(line) = std::str::from_utf8(line.trim_ascii_end()) else {
-                continue;
-            };
-            if let Some((name, value)) = line.split_once(':') {
-                info.take(name, value);
-            } else if line == "# Keyspace" {
-                info.has_keys = Some(false);
+        let text = String::from_utf8_lossy(text);
+        let mut info = Info {
+            has_keys: text.contains("# Keyspace").then_some(false),
+            ..Info::default()
+        };
+        for (name, value) in fields(&text) {
+            info.take(name, value);
+        }
+        for replica in replicas(&text).filter(|replica| replica.port != 0) {
+            let address = (replica.host.to_owned(), replica.port);
+            if replica.is_online {
+                info.online.push(address.clone());
             }
+            info.replicas.push(address);
         }
         info
     }
@@ -108,29 +113,9 @@ impl Info {
             "master_replid" => self.history = Some(value.to_owned()),
             "master_replid2" => self.former = Some(value.to_owned()),
             _ if name.starts_with("db") && value.starts_with("keys=") => self.has_keys = Some(true),
-            _ => {
-                let replica = replica(name, value);
-                if value.contains(",state=online") {
-                    self.online.extend(replica.clone());
-                }
-                self.replicas.extend(replica);
-            }
+            _ => {}
         }
     }
-}
-
-/// Host and port of a line such as `slave0:ip=10.0.0.1,port=6379,state=online,..`.
-fn replica(name: &str, value: &str) -> Option<(String, u16)> {
-    let number = name.strip_prefix("slave")?;
-    if number.is_empty() || !number.bytes().all(|byte| byte.is_ascii_digit()) {
-        return None;
-    }
-    let field = |name: &str| {
-        let mut fields = value.split(',').filter_map(|field| field.split_once('='));
-        fields.find(|(key, _)| *key == name).map(|(_, value)| value)
-    };
-    let port = field("port")?.parse().ok().filter(|port| *port != 0)?;
-    Some((field("ip")?.to_owned(), port))
 }
 
 #[cfg(test)]

@@ -60,10 +60,7 @@ impl Content {
 
     /// Reads the reply to INFO. None if it has no offset.
     pub fn parse(info: &str) -> Option<Content> {
-        let field = |name: &str| {
-            let mut fields = info.lines().filter_map(|line| line.split_once(':'));
-            fields.find_map(|(found, value)| (found == name).then_some(value))
-        };
+        let field = |name| data::resp::info::field(info, name);
         let is_zero = |name| field(name).is_none_or(|value| value == "0");
         let former = || {
             let next_byte: u64 = field("second_repl_offset")?.parse().ok()?;
@@ -85,7 +82,7 @@ impl Content {
                 // `aof_snapshot_position` is shown only until the first write, whereas the count includes replayed commands.
                 _ if adopted.is_some() => false,
                 Some(changes) => changes != "0" || !is_zero("master_loaded_own_aof"),
-                // Redis and earlier releases only have a count that each save resets.
+                // Redis only has a count that each save resets.
                 None => !is_zero("rdb_changes_since_last_save") || !is_zero("rdb_saves"),
             },
         })

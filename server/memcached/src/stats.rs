@@ -1,5 +1,6 @@
 //! The reply to `stats`, made from that to INFO. The figures are those of the whole server.
 
+use engine::resp::info;
 use std::collections::HashMap;
 use std::fmt::Display;
 
@@ -43,10 +44,7 @@ pub(super) enum Group {
 /// Calls `stat` with the name and the value of each figure.
 pub(super) fn each(group: Group, info: &[u8], mut stat: impl FnMut(&str, &dyn Display)) {
     let info = String::from_utf8_lossy(info);
-    let fields: HashMap<&str, &str> = info
-        .lines()
-        .filter_map(|line| line.split_once(':'))
-        .collect();
+    let fields: HashMap<&str, &str> = info::fields(&info).collect();
     let text = |name: &str| fields.get(name).copied().unwrap_or("0");
     let number = |name: &&str| {
         text(name)
@@ -73,10 +71,9 @@ pub(super) fn each(group: Group, info: &[u8], mut stat: impl FnMut(&str, &dyn Di
         "accepting_conns",
         &u8::from(number(&"connected_clients") < number(&"maxclients")),
     );
-    for (name, value) in info
-        .lines()
-        .filter_map(|line| line.strip_prefix("memcached_")?.split_once(':'))
-    {
-        stat(name, &value);
+    for (name, value) in info::fields(&info) {
+        if let Some(name) = name.strip_prefix("memcached_") {
+            stat(name, &value);
+        }
     }
 }

@@ -11,9 +11,9 @@ use super::reach::identity::{ATTEMPTS, Identity, Mode, Role, is_plain_port, othe
 use super::reach::location::{Address, Location};
 use super::reach::nodes::{Coverage, own_id};
 use super::reach::primaries::Finder;
-use super::reach::reply::field;
 use super::source::{BackupOptions, Brought, Failure, Method, check_room, source};
 use super::{complain, look_at, now, say, settings};
+use data::resp::info::field;
 use persistence::backup::INVENTORY;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::{Inventory, Origin};

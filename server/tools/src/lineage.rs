@@ -12,7 +12,8 @@ use super::reach::endpoint::Endpoint;
 use super::reach::identity::Mode;
 use super::reach::location::Address;
 use super::reach::nodes::nodes;
-use super::reach::reply::{field, figure, printable};
+use super::reach::reply::{figure, printable};
+use data::resp::info::{field, replicas};
 use data::resp::value_reader::ValueLimits;
 use peers::blocking::{BlockingPeer, PeerOptions};
 use persistence::backup::inventory::Origin;
@@ -134,9 +135,10 @@ impl Lineage {
         }
         let mut addresses = origin.source.to_socket_addrs().into_iter().flatten();
         addresses.any(|address| {
-            let as_replica = format!(":ip={},port={},", address.ip(), address.port());
-            !self.info.contains(&as_replica)
-                && is_running(|| BlockingPeer::connect(&[address], None, PROBE))
+            let is_replica = replicas(&self.info).any(|replica| {
+                replica.host.parse() == Ok(address.ip()) && replica.port == address.port()
+            });
+            !is_replica && is_running(|| BlockingPeer::connect(&[address], None, PROBE))
         })
     }
 

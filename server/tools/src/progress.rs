@@ -1,6 +1,7 @@
 //! Progress on the terminal: a bar with the remaining time. Shows nothing if standard error is no terminal.
 
 use super::reach::client::{Client, text_of};
+use crate::reach::reply::figure;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use runtime::clock::Instant;
 use std::fmt;
@@ -127,11 +128,8 @@ fn new_bar(what: String, done: u64, all: Option<u64>) -> ProgressBar {
 
 /// The finished parts and all parts of the work that INFO reports.
 pub(super) fn parts_of(info: &str) -> Option<(u64, u64)> {
-    let number = |name| {
-        info.lines()
-            .find_map(|line| line.strip_prefix(name)?.parse().ok())
-    };
-    let load = number("loading_loaded_bytes:").zip(number("loading_total_bytes:"));
-    let snapshot = number("current_save_keys_processed:").zip(number("current_save_keys_total:"));
+    let number = |name| figure(info, name);
+    let load = number("loading_loaded_bytes").zip(number("loading_total_bytes"));
+    let snapshot = number("current_save_keys_processed").zip(number("current_save_keys_total"));
     load.or(snapshot).filter(|(_, all)| *all > 0)
 }

@@ -4,6 +4,7 @@ pub mod args;
 pub mod double;
 pub mod elements;
 pub mod fixed_point;
+pub mod info;
 pub mod inline;
 pub mod outgoing;
 pub mod reply;

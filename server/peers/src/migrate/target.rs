@@ -268,8 +268,8 @@ impl Link {
         let Value::Bulk(info) = reply.map_err(lost(Act::Reading, &self.address))? else {
             return Ok(None);
         };
-        let mut lines = info.split(|byte| *byte == b'\n');
-        let valkey = lines.find_map(|line| line.strip_prefix(b"valkey_version:"));
+        let info = String::from_utf8_lossy(&info);
+        let valkey = data::resp::info::field(&info, "valkey_version").map(str::as_bytes);
         Ok(Some(valkey.map_or(Backlens::Padded, Backlens::of_valkey)))
     }
 

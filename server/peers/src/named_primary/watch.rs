@@ -94,7 +94,7 @@ fn run_id_of(primary: &Primary, login: &Login) -> Option<String> {
             Peer::connect(primary, login).and_then(|mut peer| peer.ask(&[b"INFO", b"server"]));
         let text = info.ok().and_then(|info| Some(info.text()?.to_vec()));
         let text = String::from_utf8_lossy(&text.unwrap_or_default()).into_owned();
-        if let Some(id) = text.lines().find_map(|line| line.strip_prefix("run_id:")) {
+        if let Some(id) = data::resp::info::field(&text, "run_id") {
             return Some(id.to_owned());
         }
         runtime::thread::sleep(PAUSE);

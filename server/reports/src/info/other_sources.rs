@@ -5,6 +5,7 @@ use super::families::{Family, Labels, gauge};
 use super::{Report, Text};
 use crate::records::slow_log::LogKind;
 use cluster::describe::{self, Overview};
+use engine::resp::info::fields;
 use std::fmt::Display;
 
 pub(crate) const UP: Family = gauge(
@@ -80,7 +81,7 @@ fn write_delays(report: &Report, text: &mut Text) {
 /// Exports the rows of CLUSTER INFO.
 fn write_cluster(overview: &Overview, text: &mut Text) {
     let lines = describe::info(overview, 0);
-    for (name, value) in lines.lines().filter_map(|line| line.split_once(':')) {
+    for (name, value) in fields(&lines) {
         let row = text.line(name, value);
         match name {
             "cluster_state" => row.gauge("redis_cluster_state"),

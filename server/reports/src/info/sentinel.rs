@@ -2,6 +2,7 @@
 
 use super::families::{Family, Labels, gauge};
 use super::{Report, Text};
+use engine::resp::info::fields;
 
 const STATUS: Family = gauge("redis_sentinel_master_status", "1 if the primary is up.");
 const REPLICAS: Family = gauge("redis_sentinel_master_slaves", "Known replicas.");
@@ -29,8 +30,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     let Some(sentinel) = &report.sentinel else {
         return;
     };
-    let lines = sentinel.section.split("\r\n");
-    for (name, value) in lines.filter_map(|line| line.split_once(':')) {
+    for (name, value) in fields(&sentinel.section) {
         let row = text.line(name, value);
         if GAUGES.contains(&name) {
             row.gauge(format_args!("redis_{name}"));

@@ -166,9 +166,7 @@ impl Text {
 
     /// The value of an earlier line; empty if there is none.
     pub(super) fn value_of(&self, name: &str) -> &str {
-        let mut lines = self.lines.lines();
-        let value = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-        value.unwrap_or_default()
+        engine::resp::info::field(&self.lines, name).unwrap_or_default()
     }
 }
 

@@ -87,10 +87,7 @@ fn of_redis(version: &str) -> Source {
 
 /// The source of a server's stream, from its INFO. None if the text does not say.
 pub fn of_info(info: &str) -> Option<Source> {
-    let field = |name: &str| {
-        info.lines()
-            .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
-    };
+    let field = |name| data::resp::info::field(info, name);
     field(INFO_FIELD)
         .and_then(Source::named)
         .or(field("darter_version").map(|_| Source::Darter))

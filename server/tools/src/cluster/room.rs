@@ -2,9 +2,10 @@
 
 use super::plan::Move;
 use crate::reach::primaries::Primary;
-use crate::reach::reply::{field, figure, integer};
+use crate::reach::reply::{figure, integer};
 use cluster::slots::SlotSet;
 use data::ordered::OrderedMap;
+use data::resp::info::field;
 
 const REMEDY: &str = "Raise its maxmemory, or add --risk-evictions";
 

@@ -5,9 +5,10 @@ use super::side::Side;
 use super::{Result, Trouble};
 use crate::reach::Answer;
 use crate::reach::client::text_of;
-use crate::reach::reply::{counts, field, integer};
+use crate::reach::reply::{counts, integer};
 use cluster::slots::{Slot, SlotSet};
 use data::ordered::OrderedMap;
+use data::resp::info::{field, part};
 use data::resp::value::Value;
 
 /// The highest database that is tried if INFO does not list them.
@@ -88,11 +89,7 @@ fn own_databases(side: &mut Side, node: usize, info: Option<&str>) -> Result<Vec
 fn count_of(size: Value, info: Option<&str>, own: u32) -> Result<Count> {
     let listed = info.map(|info| {
         let line = field(info, &format!("db{own}")).unwrap_or("keys=0,expires=0");
-        let part = |name| {
-            line.split(',')
-                .find_map(|part| part.strip_prefix(name)?.parse::<u64>().ok())
-        };
-        [part("keys="), part("expires=")]
+        ["keys", "expires"].map(|name| part(line, name)?.parse::<u64>().ok())
     });
     let [listed_keys, expiring] = listed.unwrap_or_default();
     let keys = match integer(size) {

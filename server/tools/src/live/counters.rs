@@ -4,8 +4,9 @@
 use super::Result;
 use super::side::Side;
 use crate::reach::client::text_of;
-use crate::reach::reply::{counts, elements, figure, fixed, printable, strings};
+use crate::reach::reply::{elements, figure, fixed, printable, strings};
 use data::ordered::OrderedMap;
+use data::resp::info::{fields, part};
 use engine::command::flags::Flags;
 use engine::command::table::table;
 
@@ -59,12 +60,11 @@ pub(crate) fn has_no_event(name: &str) -> bool {
         || matches!(name, "vadd" | "vrem" | "vsetattr")
 }
 
-/// Reads a line of the statistics. Failed calls don't count: workers run XGROUP CREATE at each start.
-fn successful_calls(line: &str) -> Option<(&str, u64)> {
-    let (name, calls) = counts(line, "cmdstat_").next()?;
-    let failed = line
-        .split(',')
-        .find_map(|part| part.strip_prefix("failed_calls=")?.parse().ok());
+/// Reads a field of the statistics. Failed calls don't count: workers run XGROUP CREATE at each start.
+fn successful_calls<'i>((name, value): (&'i str, &str)) -> Option<(&'i str, u64)> {
+    let name = name.strip_prefix("cmdstat_")?;
+    let count = |name| part(value, name)?.parse::<u64>().ok();
+    let (calls, failed) = (count("calls")?, count("failed_calls"));
     Some((name, calls.saturating_sub(failed.unwrap_or(0))))
 }
 
@@ -127,7 +127,7 @@ impl Counters {
                 .unwrap_or_default()
                 .to_lowercase();
             now.are_known &= info.contains("cmdstat_");
-            for (name, calls) in info.lines().filter_map(successful_calls) {
+            for (name, calls) in fields(&info).filter_map(successful_calls) {
                 let writes = match self.commands.get(name) {
                     Some(known) => known.writes,
                     None => is_write(source, node, name)?,

@@ -5,8 +5,9 @@
 use super::Result;
 use super::side::Side;
 use crate::index_info;
-use crate::reach::reply::{bytes, elements, field, figure, list, printable, strings, word};
+use crate::reach::reply::{bytes, elements, figure, list, printable, strings, word};
 use data::ordered::{ColdSort, OrderedMap, OrderedSet};
+use data::resp::info::field;
 use data::resp::value::Value;
 use engine::command::args::OwnedArgs;
 use engine::search::schema::{Catalog, Definition, WordLists};

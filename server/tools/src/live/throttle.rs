@@ -5,7 +5,8 @@
 //! corrected by what the last replies have really weighed.
 
 use super::{Result, Trouble};
-use crate::reach::reply::{field, figure, total_keys};
+use crate::reach::reply::{figure, total_keys};
+use data::resp::info::field;
 use runtime::clock::Instant;
 use std::num::NonZeroU32;
 use std::time::Duration;

@@ -7,7 +7,8 @@
 use super::Answer;
 use super::identity::Identity;
 use super::location::Address;
-use super::reply::{field, printable};
+use super::reply::printable;
+use data::resp::info::field;
 use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use engine::resp::reply::{Protocol, ReplyWriter};

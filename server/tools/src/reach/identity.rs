@@ -3,8 +3,9 @@
 
 use super::client::{Client, Credentials, text_of};
 use super::location::Address;
-use super::reply::{field, word};
+use super::reply::word;
 use super::{Answer, Trouble};
+use data::resp::info::{field, replicas};
 use data::resp::value::Value;
 use runtime::clock::Instant;
 use std::time::Duration;
@@ -97,15 +98,6 @@ pub(crate) struct Identity {
     pub(crate) replicas: Vec<Address>,
 }
 
-/// Reads a line such as `slave0:ip=10.0.0.2,port=6379,state=online,offset=7,lag=0`.
-fn online_replica(line: &str) -> Option<Address> {
-    let (_, parts) = line.strip_prefix("slave")?.split_once(':')?;
-    let part = |name: &str| parts.split(',').find_map(|part| part.strip_prefix(name));
-    let port = part("port=")?.parse().ok().filter(|port| *port != 0)?;
-    let address = Address::Tcp(part("ip=")?.to_owned(), port);
-    (part("state=")? == "online").then_some(address)
-}
-
 impl Identity {
     /// Asks a server. None if it does not show INFO to this user. Errors: the connection is lost.
     pub(crate) fn of(client: &mut Client) -> Result<Option<Identity>, String> {
@@ -129,7 +121,10 @@ impl Identity {
             offset: field("master_repl_offset").and_then(|offset| offset.parse().ok()),
             role,
             primary: primary(),
-            replicas: info.lines().filter_map(online_replica).collect(),
+            replicas: replicas(&info)
+                .filter(|replica| replica.is_online && replica.port != 0)
+                .map(|replica| Address::Tcp(replica.host.to_owned(), replica.port))
+                .collect(),
         }))
     }
 

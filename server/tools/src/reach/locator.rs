@@ -7,10 +7,11 @@ use super::identity::{Identity, Mode, Role, SILENCE, is_plain_port, only_primary
 use super::layout::Layout;
 use super::location::Address;
 use super::nodes::reach_node;
-use super::reply::{field, figure};
+use super::reply::figure;
 use super::sentinel::Failover;
 use super::{Answer, Result, Trouble};
 use crate::complain;
+use data::resp::info::field;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;

@@ -1,6 +1,7 @@
 //! Takes replies apart.
 
 use super::{Result, Trouble};
+use data::resp::info::{field, fields};
 use data::resp::value::Value;
 
 /// A server's text, fit for one line of a terminal.
@@ -85,18 +86,14 @@ pub(crate) fn number(pairs: &[Value], name: &str) -> Option<i64> {
     str::from_utf8(&word(pairs, name)?).ok()?.parse().ok()
 }
 
-/// A field of INFO.
-pub(crate) fn field<'i>(info: &'i str, name: &str) -> Option<&'i str> {
-    info.lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+/// The first number in a value of INFO such as `keys=7,expires=0`.
+fn first_count(value: &str) -> Option<u64> {
+    value.split(['=', ',']).nth(1)?.parse().ok()
 }
 
-/// The lines of INFO that begin with `prefix`: the rest of the name, and the first number, as in `db0:keys=7,..`.
+/// The fields of INFO whose names begin with `prefix`: the rest of the name, and the first number, as in `db0:keys=7,..`.
 pub(crate) fn counts<'i>(info: &'i str, prefix: &str) -> impl Iterator<Item = (&'i str, u64)> {
-    info.lines().filter_map(move |line| {
-        let (name, fields) = line.strip_prefix(prefix)?.rsplit_once(':')?;
-        Some((name, fields.split(['=', ',']).nth(1)?.parse().ok()?))
-    })
+    fields(info).filter_map(move |(name, value)| name.strip_prefix(prefix).zip(first_count(value)))
 }
 
 /// A field of INFO that is a number.

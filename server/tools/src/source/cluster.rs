@@ -286,14 +286,10 @@ struct Migrations {
 impl Migrations {
     fn of(client: &mut Client) -> Result<Migrations, String> {
         let info = text_of(client.ask(&["INFO", "commandstats"])?)?;
-        let line = |start: &str| {
-            info.lines()
-                .find(|line| line.starts_with(start))
-                .map(str::to_owned)
-        };
+        let statistics = |name| data::resp::info::field(&info, name).map(str::to_owned);
         Ok(Migrations {
-            sent: line("cmdstat_migrate:"),
-            received: line("cmdstat_restore-asking:"),
+            sent: statistics("cmdstat_migrate"),
+            received: statistics("cmdstat_restore-asking"),
         })
     }
 }

@@ -16,7 +16,8 @@
 use super::Failure;
 use super::watch::Watch;
 use crate::reach::client::{Client, lost};
-use crate::reach::reply::{field, figure};
+use crate::reach::reply::figure;
+use data::resp::info::field;
 use data::resp::value::Value;
 use runtime::clock::Instant;
 use std::io::{self, BufRead, ErrorKind};

@@ -19,7 +19,7 @@ use crate::progress::ProgressLine;
 use crate::reach::client::Client;
 use crate::reach::identity::{Mode, Role};
 use crate::reach::locator::Locator;
-use crate::reach::reply::field;
+use data::resp::info::field;
 use data::resp::value::Value;
 use persistence::backup::draft::Draft;
 use persistence::rdb::format::Version;

@@ -2,7 +2,8 @@
 
 use super::link::Request;
 use crate::reach::client::Client;
-use crate::reach::reply::{field, figure};
+use crate::reach::reply::figure;
+use data::resp::info::{ListedReplica, field, replicas};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -99,18 +100,12 @@ impl Observer {
         };
         let required = parameter("min-replicas-to-write", 1);
         let max_lag = parameter("min-replicas-max-lag", 10);
-        let is_good = |line: &&str| {
-            let lag = line
-                .split(',')
-                .find_map(|part| part.strip_prefix("lag=")?.parse::<usize>().ok());
-            line.starts_with("slave")
-                && line.contains(",state=online")
-                && lag.is_some_and(|lag| lag <= max_lag)
+        let is_good = |replica: &ListedReplica<'_>| {
+            replica.is_online && replica.lag.is_some_and(|lag| lag <= max_lag as u64)
         };
-        let (tools, servers): (Vec<_>, Vec<_>) = info
-            .lines()
+        let (tools, servers): (Vec<_>, Vec<_>) = replicas(&info)
             .filter(is_good)
-            .partition(|line| line.contains(",port=0,"));
+            .partition(|replica| replica.port == 0);
         Ok(Some(GoodReplicas {
             are_too_few: servers.len() < required,
             has_tool: !tools.is_empty(),
