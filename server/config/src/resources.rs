@@ -3,9 +3,8 @@
 //!
 //! A container without a CPU limit sees all processors of its machine, however little memory it has.
 
+use runtime::control_group::{Reader, directories, read_file};
 use rustix::process::Resource;
-use std::fs;
-use std::path::Path;
 
 /// Largest number of cores.
 const MOST: u64 = 1024;
@@ -66,8 +65,7 @@ struct Limits {
 
 impl Limits {
     fn of_process() -> Limits {
-        let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-        let mut limits = Limits::read(Path::new("/sys/fs/cgroup"), &groups);
+        let mut limits = Limits::read(&read_file);
         limits.memory = limits
             .memory
             .into_iter()
@@ -76,31 +74,24 @@ impl Limits {
         limits
     }
 
-    /// Reads the limits below the mount point `root`. `groups` is the text of `/proc/self/cgroup`.
-    fn read(root: &Path, groups: &str) -> Limits {
-        let lowest = |controller: &str, file: &str| {
-            let in_group = |line: &str| {
-                let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
-                controllers.split(',').find(|it| *it == controller)?;
-                // In a container the mount point may be the group itself. Then only the last ancestor exists.
-                let ancestors = Path::new(group.trim_start_matches('/')).ancestors();
-                let paths = ancestors.map(|group| root.join(controller).join(group).join(file));
-                let limit = |path| limit_in(&fs::read_to_string(path).ok()?);
-                paths.filter_map(limit).min()
-            };
-            groups.lines().find_map(in_group)
+    fn read(read: Reader<'_>) -> Limits {
+        let lowest = |controller: &str, files: &[&str]| {
+            let groups = directories(controller, read);
+            let paths = groups
+                .iter()
+                .flat_map(|group| files.iter().map(|file| group.join(file)));
+            paths.filter_map(|path| limit_in(&read(&path)?)).min()
         };
-        // Version 2 has one hierarchy, without a name. Version 1 has one for each controller.
-        let memory = [
-            lowest("", "memory.max"),
-            // Above this one the kernel throttles the process.
-            lowest("", "memory.high"),
-            lowest("memory", "memory.limit_in_bytes"),
-            lowest("memory", "memory.stat"),
+        // Above `memory.high` the kernel throttles the process. The last two files are those of version 1.
+        let memory_files = [
+            "memory.max",
+            "memory.high",
+            "memory.limit_in_bytes",
+            "memory.stat",
         ];
         Limits {
-            memory: memory.into_iter().flatten().min(),
-            threads: lowest("", "pids.max").or_else(|| lowest("pids", "pids.max")),
+            memory: lowest("memory", &memory_files),
+            threads: lowest("pids", &["pids.max"]),
         }
     }
 
@@ -128,15 +119,14 @@ fn limit_in(text: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn cores(name: &str, groups: &str, files: &[(&str, &str)]) -> (u64, Option<&'static str>) {
-        let root = std::env::temp_dir().join(format!("darter-{name}-{}", std::process::id()));
-        for (path, text) in files {
-            let path = root.join(path);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, format!("{text}\n")).unwrap();
-        }
-        let limits = Limits::read(&root, groups);
-        fs::remove_dir_all(root).unwrap();
+    fn cores(groups: &str, files: &[(&str, &str)]) -> (u64, Option<&'static str>) {
+        let limits = Limits::read(&|path| {
+            let Ok(path) = path.strip_prefix("/sys/fs/cgroup") else {
+                return Some(groups.to_owned());
+            };
+            let (_, text) = files.iter().find(|(name, _)| path == *name)?;
+            Some(format!("{text}\n"))
+        });
         limits.cores(64)
     }
 
@@ -147,32 +137,29 @@ mod tests {
             ("pod/darter/memory.max", "max"),
             ("pod/darter/pids.max", "100"),
         ];
-        let found = cores("parents", "0::/pod/darter\n", &files);
+        let found = cores("0::/pod/darter\n", &files);
         assert_eq!(found, (4, Some("memory")));
-        let found = cores("threads", "0::/pod/darter\n", &files[1..]);
+        let found = cores("0::/pod/darter\n", &files[1..]);
         assert_eq!(found, (25, Some("process")));
-        let found = cores("unlimited", "0::/pod/darter\n", &files[1..2]);
+        let found = cores("0::/pod/darter\n", &files[1..2]);
         assert_eq!(found, (64, None));
     }
 
     #[test]
     fn a_throttling_limit_counts_and_so_does_that_of_a_hidden_parent() {
         let files = [("memory.max", "268435456"), ("memory.high", "134217728")];
-        assert_eq!(cores("high", "0::/\n", &files), (4, Some("memory")));
+        assert_eq!(cores("0::/\n", &files), (4, Some("memory")));
         let files = [(
             "memory/memory.stat",
             "cache 7\nhierarchical_memory_limit 67108864",
         )];
-        assert_eq!(
-            cores("hidden", "4:memory:/docker/1\n", &files),
-            (2, Some("memory"))
-        );
+        assert_eq!(cores("4:memory:/docker/1\n", &files), (2, Some("memory")));
     }
 
     #[test]
     fn a_container_of_version_1_sees_its_group_as_the_root() {
         let groups = "8:pids:/docker/1\n4:memory:/docker/1\n0::/\n";
         let files = [("memory/memory.limit_in_bytes", "16777216")];
-        assert_eq!(cores("version-1", groups, &files), (1, Some("memory")));
+        assert_eq!(cores(groups, &files), (1, Some("memory")));
     }
 }

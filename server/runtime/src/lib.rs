@@ -44,6 +44,7 @@ pub mod allocations;
 pub mod allocator;
 pub mod clock;
 pub mod code;
+pub mod control_group;
 pub mod counted;
 pub mod cutoff;
 pub mod event_loop;

@@ -1,9 +1,12 @@
 //! Processor time: what a thread uses, and what other programs take from this process.
 
+use std::path::Path;
 use std::time::Duration;
 
 use rustix::thread::CpuSet;
 use rustix::time::{ClockId, clock_gettime};
+
+use crate::control_group::{Reader, directories, read_file};
 
 /// Times of a thread since its start. It has slept for the rest.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,12 +38,11 @@ impl OwnProcessors {
     pub fn taken_by_others(&self, available: usize) -> Option<Duration> {
         simulated!(|machine| Some(machine.time_of(crate::simulation::Program::Neighbour)));
         let own = self.0.as_ref()?;
-        let read = |path: String| std::fs::read_to_string(path).ok();
         let used = if own.count() as usize > available {
-            group_time(&read("/proc/self/cgroup".into())?, read)?
+            group_time(&read_file)?
         } else {
             let is_own = |processor| processor < CpuSet::MAX_CPU && own.is_set(processor);
-            let ticks = busy_ticks(&read("/proc/stat".into())?, is_own)?;
+            let ticks = busy_ticks(&read_file(Path::new("/proc/stat"))?, is_own)?;
             Duration::from_secs(ticks) / rustix::param::clock_ticks_per_second().max(1) as u32
         };
         Some(used.saturating_sub(read_clock(ClockId::ProcessCPUTime)))
@@ -65,27 +67,17 @@ fn busy_ticks(stat: &str, is_own: impl Fn(usize) -> bool) -> Option<u64> {
     stat.lines().filter_map(of_line).reduce(u64::saturating_add)
 }
 
-/// Processor time of the control group that `groups` names, as `/proc/self/cgroup` does. A container
-/// may see its own group as the root.
-fn group_time(groups: &str, read: impl Fn(String) -> Option<String>) -> Option<Duration> {
-    groups.lines().find_map(|line| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
-        let read = |name| {
-            [group, ""]
-                .iter()
-                .find_map(|group| read(format!("/sys/fs/cgroup/{controllers}{group}/{name}")))
-        };
-        match controllers {
-            "" => read("cpu.stat")?
-                .lines()
-                .find_map(|it| it.strip_prefix("usage_usec ")?.parse().ok())
-                .map(Duration::from_micros),
-            _ => read("cpuacct.usage")?
-                .trim()
-                .parse()
-                .ok()
-                .map(Duration::from_nanos),
+/// Processor time of the process's control group.
+fn group_time(read: Reader<'_>) -> Option<Duration> {
+    directories("cpuacct", read).iter().find_map(|group| {
+        if let Some(nanos) = read(&group.join("cpuacct.usage")) {
+            return nanos.trim().parse().ok().map(Duration::from_nanos);
         }
+        let stat = read(&group.join("cpu.stat"))?;
+        let micros = stat
+            .lines()
+            .find_map(|line| line.strip_prefix("usage_usec "))?;
+        micros.parse().ok().map(Duration::from_micros)
     })
 }
 
@@ -95,20 +87,23 @@ mod tests {
 
     #[test]
     fn the_time_of_a_control_group_is_found_in_both_versions() {
-        let read = |path: String| match &*path.replace("//", "/") {
-            "/sys/fs/cgroup/a.service/cpu.stat" => Some("usage_usec 7\nuser_usec 5\n".to_owned()),
-            "/sys/fs/cgroup/cpu,cpuacct/cpuacct.usage" => Some("9000\n".to_owned()),
-            _ => None,
+        let time_of = |groups: &str| {
+            group_time(&|path| {
+                let text = match path.to_str()? {
+                    "/proc/self/cgroup" => groups,
+                    "/sys/fs/cgroup/a.service/cpu.stat" => "usage_usec 7\nuser_usec 5\n",
+                    "/sys/fs/cgroup/cpuacct/cpuacct.usage" => "9000\n",
+                    _ => return None,
+                };
+                Some(text.to_owned())
+            })
         };
+        assert_eq!(time_of("0::/a.service\n"), Some(Duration::from_micros(7)));
         assert_eq!(
-            group_time("0::/a.service\n", read),
-            Some(Duration::from_micros(7))
-        );
-        assert_eq!(
-            group_time("4:memory:/docker/1\n3:cpu,cpuacct:/docker/1\n", read),
+            time_of("4:memory:/docker/1\n3:cpu,cpuacct:/docker/1\n"),
             Some(Duration::from_micros(9))
         );
-        assert_eq!(group_time("0::/other\n", read), None);
+        assert_eq!(time_of("0::/other\n"), None);
     }
 
     const STAT: &str = "cpu  9 9 9 1110 33 9 9\ncpu0 3 3 3 1000 1 3 3\ncpu1 3 3 3 100 2 3 3\ncpu12 3 3 3 10 30 3 3\n\

@@ -4,11 +4,12 @@
 //! processors, too, and a client on the processor of a pinned core is interrupted by that core with every request.
 
 use std::io;
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crate::control_group::{Reader, directories, read_file};
 use parking_lot::Mutex;
 use rustix::thread::CpuSet;
 
@@ -119,37 +120,25 @@ pub(crate) fn count() -> usize {
         Some(set) => set.count() as usize,
         None => std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
     };
-    let quota = quota(|path| std::fs::read_to_string(path).ok());
+    let quota = quota(&read_file);
     usable.min(quota.unwrap_or(usize::MAX)).max(1)
 }
 
-/// The lowest quota of the process's control group and its parents, in whole processors. `read` returns the text of a file.
-fn quota(read: impl Fn(&Path) -> Option<String>) -> Option<usize> {
-    let of_hierarchy = |line: &str| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
-        // Version 2 has one hierarchy, without a name. Version 1 has one for each controller.
-        let controller = controllers
-            .split(',')
-            .find(|name| matches!(*name, "" | "cpu"))?;
-        let of_group = |group: &Path| {
-            let directory = Path::new("/sys/fs/cgroup").join(controller).join(group);
-            let read = |name| read(&directory.join(name));
-            let text = match controller {
-                "" => read("cpu.max")?,
-                _ => read("cpu.cfs_quota_us")? + " " + &read("cpu.cfs_period_us")?,
-            };
-            let mut numbers = text
-                .split_whitespace()
-                .map_while(|word| word.parse::<usize>().ok());
-            numbers.next()?.checked_div(numbers.next()?)
-        };
-        // In a container the mount point may be the group itself. Then only the last ancestor exists.
-        let ancestors = Path::new(group.trim_start_matches('/')).ancestors();
-        ancestors.filter_map(of_group).min()
+/// The lowest quota of the process's control group and its parents, in whole processors.
+fn quota(read: Reader<'_>) -> Option<usize> {
+    let of_group = |group: PathBuf| {
+        let read = |name| read(&group.join(name));
+        let of_version_1 = || Some(read("cpu.cfs_quota_us")? + " " + &read("cpu.cfs_period_us")?);
+        let text = read("cpu.max").or_else(of_version_1)?;
+        let mut numbers = text
+            .split_whitespace()
+            .map_while(|word| word.parse::<usize>().ok());
+        numbers.next()?.checked_div(numbers.next()?)
     };
-    read(Path::new("/proc/self/cgroup"))?
-        .lines()
-        .find_map(of_hierarchy)
+    directories("cpu", read)
+        .into_iter()
+        .filter_map(of_group)
+        .min()
 }
 
 /// A recent result of [`available_cores`](crate::event_loop::available_cores). It is renewed by its readers, so it needs no timer.
@@ -254,7 +243,7 @@ mod tests {
     use super::*;
 
     fn quota_of(groups: &str) -> Option<usize> {
-        quota(|path| {
+        quota(&|path| {
             let text = match path.to_str()? {
                 "/proc/self/cgroup" => groups,
                 "/sys/fs/cgroup/pod/cpu.max" => "290000 100000\n",

@@ -1,13 +1,18 @@
 //! Random bytes of the operating system.
 
+use rustix::io::retry_on_intr;
+use rustix::rand::{GetRandomFlags, getrandom};
+
 /// Returns random bytes that clients can't predict.
 ///
 /// # Errors
 /// The system has no source of random bytes.
 pub fn random_bytes<const N: usize>() -> Result<[u8; N], String> {
     let mut bytes = [0; N];
-    let file = std::fs::File::open("/dev/urandom");
-    file.and_then(|mut file| std::io::Read::read_exact(&mut file, &mut bytes))
-        .map_err(|error| format!("Can't read /dev/urandom: {error}"))?;
+    // Linux fills up to 256 bytes in one call.
+    for chunk in bytes.chunks_mut(256) {
+        retry_on_intr(|| getrandom(&mut *chunk, GetRandomFlags::empty()))
+            .map_err(|error| format!("Can't get random bytes: {error}"))?;
+    }
     Ok(bytes)
 }

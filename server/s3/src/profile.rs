@@ -1,5 +1,6 @@
 //! The settings that AWS's own tools read: variables, and a profile in `~/.aws/credentials` and `~/.aws/config`.
 
+use configparser::ini::Ini;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 
@@ -32,42 +33,30 @@ pub(crate) fn read_file(path: &str) -> io::Result<String> {
 }
 
 /// Adds the sections of a file. Those of profiles get their bare names.
-fn add_sections(text: &str, sections: &mut BTreeMap<String, Section>) {
-    /// A line without a value. Lines that are indented further belong to it.
-    struct Parent {
-        name: String,
-        indent: usize,
-    }
-    let mut section = None;
-    let mut parent: Option<Parent> = None;
-    for line in text.split(['\r', '\n']) {
-        let content = line.trim();
-        if content.starts_with(['#', ';']) {
-            continue;
-        }
-        if let Some((title, _)) = content
-            .strip_prefix('[')
-            .and_then(|rest| rest.split_once(']'))
-        {
-            let title = Vec::from_iter(title.split_whitespace())
-                .join(" ")
-                .replace(['"', '\''], "");
-            let name = title.strip_prefix("profile ").unwrap_or(&title);
-            section = Some(sections.entry(name.to_owned()).or_default());
-            parent = None;
-        } else if let Some(((name, value), section)) = content.split_once('=').zip(section.as_mut())
-        {
-            let indent = line.len() - line.trim_start().len();
-            let name = name.trim().to_lowercase();
-            let value = value.trim().to_owned();
-            parent.take_if(|parent| indent <= parent.indent);
-            match &parent {
-                Some(parent) => drop(section.insert(format!("{}.{name}", parent.name), value)),
-                None if value.is_empty() => parent = Some(Parent { name, indent }),
-                None => drop(section.insert(name, value)),
+fn add_sections(text: &str, sections: &mut BTreeMap<String, Section>) -> Result<(), String> {
+    // The syntax of Python's `configparser`, with which AWS's tools read these files.
+    let mut parser = Ini::new_cs();
+    parser.set_multiline(true);
+    parser.set_inline_comment_symbols(Some(&[]));
+    for (title, values) in BTreeMap::from_iter(parser.read(text.replace('\r', "\n"))?) {
+        let title = Vec::from_iter(title.split_whitespace()).join(" ");
+        let title = title.replace(['"', '\''], "");
+        let name = title.strip_prefix("profile ").unwrap_or(&title);
+        let section = sections.entry(name.to_owned()).or_default();
+        for (name, value) in values {
+            let (name, value) = (name.to_lowercase(), value.unwrap_or_default());
+            // Nested settings are the further lines of their parent's value.
+            for (inner, value) in value
+                .lines()
+                .skip(1)
+                .filter_map(|line| line.split_once('='))
+            {
+                section.insert(format!("{name}.{}", inner.trim()), value.trim().to_owned());
             }
+            section.insert(name, value);
         }
     }
+    Ok(())
 }
 
 impl Profile {
@@ -85,7 +74,8 @@ impl Profile {
                 continue;
             };
             match read_file(&path) {
-                Ok(text) => add_sections(&text, &mut sections),
+                Ok(text) => add_sections(&text, &mut sections)
+                    .map_err(|why| io::Error::other(format!("can't read {path}: {why}")))?,
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
             }
@@ -162,7 +152,7 @@ mod tests {
 
     fn profile(text: &str) -> io::Result<Profile> {
         let mut sections = BTreeMap::new();
-        add_sections(text, &mut sections);
+        add_sections(text, &mut sections).map_err(io::Error::other)?;
         Profile::select(sections, Some("mine"))
     }
 
@@ -177,38 +167,23 @@ mod tests {
             values,
             [Some("own".to_owned()), None, Some("path".to_owned())]
         );
-        assert_eq!(Vec::from_iter(found.services.keys()), ["sts.endpoint_url"]);
+        assert_eq!(found.services["sts.endpoint_url"], "tokens");
         assert!(profile("[mine]\nservices = ours").is_err());
     }
 
     #[test]
-    fn only_the_selected_profile_counts_in_any_order_of_lines() {
+    fn only_the_selected_profile_counts_with_any_end_of_lines() {
         let lines = [
-            "[mine]",
-            " [profile mine] # a",
+            "[profile  'mine'] # a",
+            "Key = a=b#c ",
+            "# key = d",
             "[other]",
-            "Key = a=b ",
-            "# key = c",
-            "[",
-            "word",
+            "key = e",
         ];
-        for (number, end) in (0..lines.len().pow(5)).zip(["\n", "\r\n", "\r"].iter().cycle()) {
-            let chosen: Vec<&str> = (0..5)
-                .map(|place| lines[number / lines.len().pow(place) % lines.len()])
-                .collect();
-            let telling: Vec<_> = chosen
-                .iter()
-                .filter(|line| lines[..4].contains(line))
-                .collect();
-            let has_key = telling
-                .windows(2)
-                .any(|pair| pair[0].contains("mine") && pair[1].starts_with("Key"));
-            let profile = profile(&chosen.join(end)).unwrap_or_default();
-            assert_eq!(
-                profile.value("key").as_deref(),
-                has_key.then_some("a=b"),
-                "{chosen:?}"
-            );
+        for end in ["\n", "\r\n", "\r"] {
+            let found = profile(&lines.join(end)).expect("it has the profile");
+            assert_eq!(found.value("key").as_deref(), Some("a=b#c"));
         }
+        assert!(profile("[mine]\n[").is_err());
     }
 }
