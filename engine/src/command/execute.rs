@@ -277,7 +277,7 @@ fn steps_in_a_row(
     result
 }
 
-/// One payload for each key. Keys that the command is certain to ignore are not read.
+/// One payload for each key.
 fn gather_keys(
     command: &Command,
     keys: &[usize],
@@ -285,13 +285,24 @@ fn gather_keys(
 ) -> Vec<Payload> {
     let mut payloads = Vec::with_capacity(keys.len());
     for key in keys {
-        payloads.push(gather(*key));
-        if command.has(Traits::TAKES_FIRST_KEY) && !matches!(payloads[..], [.., Payload::Nothing]) {
-            payloads.resize_with(keys.len(), Payload::default);
-            break;
-        }
+        payloads.push(gather_unless_ignored(command, payloads.last(), || {
+            gather(*key)
+        }));
     }
     payloads
+}
+
+/// Gathers a key, unless the command is certain to ignore it. `previous` is the payload of its previous key on this shard.
+/// An ignored key counts as present, so that the keys after it are not read either.
+pub(crate) fn gather_unless_ignored(
+    command: &Command,
+    previous: Option<&Payload>,
+    gather: impl FnOnce() -> Payload,
+) -> Payload {
+    if command.has(Traits::TAKES_FIRST_KEY) && !matches!(previous, None | Some(Payload::Nothing)) {
+        return Payload::Present;
+    }
+    gather()
 }
 
 /// Gathers a key, with all steps of the task that this may begin.

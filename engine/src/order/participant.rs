@@ -10,7 +10,6 @@
 
 use std::sync::Arc;
 
-use crate::command::traits::Traits;
 use crate::ordered::{OrderedMap, OrderedSet};
 use hashbrown::HashMap;
 
@@ -29,7 +28,7 @@ use super::turns::IfUnserved;
 use super::undo::{Uncommitted, holder_of};
 use super::watches::{WatchedLocks, unwatched_partitions};
 use crate::command::args::{Args, OwnedArgs};
-use crate::command::execute::{execute_in, key_positions, remember_read};
+use crate::command::execute::{execute_in, gather_unless_ignored, key_positions, remember_read};
 use crate::command::look::look;
 use crate::command::payload::Payload;
 use crate::command::spec::{Command, Reach, Run};
@@ -615,12 +614,9 @@ impl Participant {
                 let mut context = ShardContext::new(&mut self.shard, db, now, caller, row.flags);
                 let args = block.args(&block.ops[index]);
                 context.may_repeat_keys = may_repeat_keys;
-                let payload =
-                    if row.has(Traits::TAKES_FIRST_KEY) && follows_existing_key(block, index) {
-                        Payload::Present
-                    } else {
-                        (steps.gather)(&mut context, &args, key as usize)
-                    };
+                let payload = gather_unless_ignored(row, previous_payload(block, index), || {
+                    (steps.gather)(&mut context, &args, key as usize)
+                });
                 remember_read(&mut context, row, &args, key as usize);
                 block.set_payload(index, payload);
                 block.done_mut(index).took = self.shard.meter.step(command);
@@ -769,16 +765,16 @@ impl Participant {
     }
 }
 
-/// True if the gather before the operation `index` belongs to the same command, and has found a key.
-fn follows_existing_key(block: &Block, index: usize) -> bool {
+/// The payload of the operation before the gather `index`, if that has gathered for the same command.
+fn previous_payload(block: &Block, index: usize) -> Option<&Payload> {
     let command_of = |op: &Op| match (op.kind, op.reply_to) {
         (OpKind::Gather { .. }, ReplyTo::Transaction { id, unit, .. }) => Some((id, unit)),
         _ => None,
     };
-    block.ops[..index].last().is_some_and(|previous| {
-        command_of(previous) == command_of(&block.ops[index])
-            && !matches!(block.payload(previous), None | Some(Payload::Nothing))
-    })
+    let previous = block.ops[..index].last()?;
+    block
+        .payload(previous)
+        .filter(|_| command_of(previous) == command_of(&block.ops[index]))
 }
 
 /// The lock keys in the words of a group's head.
