@@ -95,7 +95,9 @@ impl Machine {
             // The delay that lets replicas with more data go first starts only when the voters are reachable. Otherwise whichever
             // replica asks first after their return would win.
             Election::Idle { not_before }
-                if self.failed_primary().is_some() && !self.has_links_to_majority() =>
+                if self
+                    .failed_primary()
+                    .is_some_and(|(primary, _)| !self.reaches_voters(primary)) =>
             {
                 self.election = Election::Idle {
                     not_before: not_before.max(now),
@@ -137,13 +139,21 @@ impl Machine {
         }
     }
 
-    /// True if a request for votes would reach enough primaries.
-    fn has_links_to_majority(&self) -> bool {
-        let linked = self
-            .owners
-            .iter()
-            .filter(|(key, _)| self.link_to(*key).is_some());
-        linked.count() >= self.majority()
+    /// True if a request for votes against `primary` would reach enough primaries. A lost election is repeated only after four node
+    /// timeouts. The vote of `primary` itself is the last resort, so it does not count while the search may find another voter.
+    fn reaches_voters(&self, primary: NodeKey) -> bool {
+        let (mut voters, mut expects_more) = (0, false);
+        for (key, _) in self.owners.iter().filter(|(key, _)| *key != primary) {
+            let node = &self.table[key];
+            if self.may_have_moved(node) {
+                expects_more |= node.is_reachable();
+            } else if self.link_to(key).is_some() {
+                voters += 1;
+            }
+        }
+        let primary_votes =
+            !expects_more && self.owners.has_slots(primary) && self.link_to(primary).is_some();
+        voters + usize::from(primary_votes) >= self.majority()
     }
 
     /// True if a node of another group has used this epoch or a greater one. Against a replica of the same primary a new epoch
@@ -182,7 +192,6 @@ impl Machine {
                 .is_choice_of_members(primary, failed)
                 .unwrap_or_else(|| self.is_data_recent() && !is_ahead)
             && !self.has_copied_older_data()
-            && !self.searches_for_voters(primary)
             && !self.doubts_slots_of_primary();
         let wait = self.wait_for_others(primary, failed);
         is_allowed.then(|| SteadyMillis(failed.max(not_before).0 + wait))

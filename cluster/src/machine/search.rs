@@ -19,7 +19,7 @@ use engine::time::SteadyMillis;
 use super::links::Peer;
 use super::{Action, Level, LogSubject, Machine, TICK};
 use crate::bus::{Body, Extensions, Header, Heartbeat, LinkId, Message};
-use crate::nodes::{Address, Endpoint, Node, NodeId, NodeKey};
+use crate::nodes::{Address, Endpoint, Node, NodeId};
 use crate::slots::SlotSet;
 
 /// Time in milliseconds that a node has to reply at its known address before the search begins.
@@ -73,21 +73,9 @@ impl Machine {
         })
     }
 
-    /// True if this replica has found too few voters to replace `primary`. A lost election is repeated only after four node
-    /// timeouts.
-    pub(super) fn searches_for_voters(&self, primary: NodeKey) -> bool {
-        let (mut found, mut expects_more) = (0, false);
-        for (key, _) in self.owners.iter() {
-            let node = &self.table[key];
-            let has_link = self.is_located(node) || node.contact.accepted.is_some();
-            if key == primary || has_link || !self.is_searchable(node) {
-                found += 1;
-            } else {
-                expects_more |= node.is_reachable();
-            }
-        }
-        // The primary's own vote is the last resort.
-        found < self.majority() + usize::from(expects_more)
+    /// True if no link is known to lead to a node, and the search could find it at a new address.
+    pub(super) fn may_have_moved(&self, node: &Node) -> bool {
+        self.is_searchable(node) && !self.is_located(node) && node.contact.accepted.is_none()
     }
 
     /// The open probes, each with its address and its start.
