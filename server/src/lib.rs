@@ -25,6 +25,7 @@ mod search;
 pub mod sentinel;
 pub mod sessions;
 pub mod snapshot;
+mod tasks;
 pub mod tier;
 mod tls;
 pub mod tracking;

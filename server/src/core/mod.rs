@@ -6,6 +6,7 @@
 mod answers;
 pub mod ask;
 pub mod background;
+pub(crate) mod backoff;
 pub(crate) mod borrowing;
 pub mod context;
 pub mod cron;
@@ -79,8 +80,9 @@ pub struct ServerCore {
     pub(crate) monitoring: CoreMonitoring,
     pub(crate) migration: CoreMigration,
     pub(crate) import: crate::import::CoreImport,
-    /// Pauses of queries, and the ends of search indexes.
     pub(crate) search: crate::search::CoreSearch,
+    /// The pause of long commands that wait.
+    pub(crate) task_pause: backoff::Backoff,
     pub(crate) peers: Links,
     /// On core 0: time of memcached's delayed `flush_all`.
     pub(crate) delayed_flush: Option<UnixMillis>,
@@ -121,6 +123,7 @@ impl ServerCore {
             tracking: CoreTracking::default(),
             monitoring: CoreMonitoring::default(),
             search: Default::default(),
+            task_pause: Default::default(),
             migration: CoreMigration::default(),
             import: Default::default(),
             peers: Links::default(),

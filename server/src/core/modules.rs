@@ -38,6 +38,7 @@ fn each_module(mut visit: impl FnMut(&Module)) {
     visit(&crate::migration::MODULE);
     visit(&crate::import::MODULE);
     visit(&crate::search::MODULE);
+    visit(&crate::tasks::MODULE);
     visit(&crate::forwarding::MODULE);
     visit(&crate::compression::MODULE);
     visit(&super::residency::MODULE);

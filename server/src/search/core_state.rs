@@ -3,15 +3,13 @@
 use super::changes::Changes;
 use super::temporary::{self, Temporary};
 use crate::core::ServerCore;
+use crate::core::backoff::Backoff;
 use crate::core::context::CoreContext;
-use crate::forwarding::own_jobs::ask_primaries;
 use crate::scripting::trace_report::record_denial;
 use crate::scripting::traces::DeniedTo;
 use acl::log::{Context, Denied, Reason};
-use cluster::forwarding::Reach;
 use cluster::view::View;
-use engine::command::route::Merge;
-use engine::command::task::{Budget, Question};
+use engine::command::task::Budget;
 use engine::key::node_slots::NodeSlots;
 use engine::key::placement::ShardId;
 use engine::order::core::Core;
@@ -22,21 +20,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Least pause of a query that waits for a disk or for another core.
-const QUERY_PAUSE: Duration = Duration::from_micros(40);
-/// The same for indexing. It is longer, as each core that has written looks at the work that another one is doing.
+/// Least pause of indexing that waits for a disk or for another core. Each core that has written looks at the work that another
+/// one is doing, so the pause is longer than that of a task.
 const INDEXING_PAUSE: Duration = Duration::from_micros(200);
-/// A pause grows by an eighth of the time that the work has waited already, up to this much.
-const LONGEST_BACKOFF: Duration = Duration::from_millis(2);
-/// Pause of an index that waits for memory.
+/// Least pause of an index that waits for memory.
 const MEMORY_PAUSE: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
 pub(crate) struct CoreSearch {
-    /// The end of the pause of work that waits.
-    pub(super) pause: Option<Instant>,
-    /// Sum of the pauses since the work has last advanced.
-    waited: Duration,
+    /// The pause of indexing that waits.
+    pub(super) pause: Backoff,
     /// True if the last step of the scans and links has used up its budget.
     is_indexing: bool,
     /// While clients wait for a congested index: the number of [reliefs](engine::search::Registry::reliefs) before the first of them was held.
@@ -80,7 +73,9 @@ pub(super) fn apply_updates(core: &mut ServerCore) {
     let ServerCore {
         search, context, ..
     } = core;
-    search.end_pause(context);
+    if search.pause.take_if_over() {
+        context.engine.tasks.wake();
+    }
     search.keep_horizon(context);
     let is_updating = context.process.ledger.indexes.has_updates()
         && work_for_share(context, |engine, budget| {
@@ -94,17 +89,16 @@ pub(super) fn apply_updates(core: &mut ServerCore) {
         .take_if(|reliefs| *reliefs != context.process.ledger.indexes.reliefs())
         .is_some()
     {
-        search.waited = Duration::ZERO;
+        search.pause = Backoff::default();
         core.sessions.turns.release(context);
     }
     if std::mem::take(&mut search.is_indexing) || is_updating {
-        search.pause = None;
-        search.waited = Duration::ZERO;
+        search.pause = Backoff::default();
         context.engine.tasks.wake();
     } else if context.engine.shard_ref().lacks_room_for_scans() {
-        search.begin_pause(MEMORY_PAUSE);
+        search.pause.begin(MEMORY_PAUSE);
     } else {
-        search.begin_pause(INDEXING_PAUSE);
+        search.pause.begin(INDEXING_PAUSE);
     }
 }
 
@@ -135,9 +129,8 @@ impl CoreSearch {
                 engine.shard().index_some(now, budget)
             });
         let shard = context.engine.shard_ref();
-        if !shard.indexes.has_work() && !context.engine.tasks.are_resting() {
-            self.pause = None;
-            self.waited = Duration::ZERO;
+        if !shard.indexes.has_work() {
+            self.pause = Backoff::default();
         }
         if shard.lacks_room_for_scans()
             && !shard.tier_makes_room()
@@ -161,21 +154,6 @@ impl CoreSearch {
             (false, true) => _ = listeners.fetch_add(1, Ordering::SeqCst),
             (true, false) => _ = listeners.fetch_sub(1, Ordering::SeqCst),
             _ => {}
-        }
-    }
-
-    /// Begins a pause, or shortens the present one.
-    fn begin_pause(&mut self, least: Duration) {
-        let length = least + (self.waited / 8).min(LONGEST_BACKOFF);
-        if self.pause.is_none() && least < MEMORY_PAUSE {
-            self.waited += length;
-        }
-        self.pause = crate::core::modules::earlier(self.pause, Some(Instant::now() + length));
-    }
-
-    fn end_pause(&mut self, context: &mut CoreContext) {
-        if self.pause.take_if(|end| *end <= Instant::now()).is_some() {
-            context.engine.tasks.wake();
         }
     }
 }
@@ -213,50 +191,10 @@ pub(super) fn log_denials(context: &mut CoreContext) {
     }
 }
 
-#[inline(never)]
-pub(super) fn continue_tasks(core: &mut ServerCore) {
-    core.search.end_pause(&mut core.context);
-    if !core.context.is_paused() {
-        core.context.engine.continue_tasks(core.context.now);
-    }
-    // A question that is refused again and again must not be repeated at once.
-    let asks = !core.context.engine.tasks.questions.is_empty();
-    for (id, Question { words, asks_all }) in
-        std::mem::take(&mut core.context.engine.tasks.questions)
-    {
-        ask_primaries(
-            core,
-            &words.as_args(),
-            (
-                Merge::Concat,
-                if asks_all {
-                    Reach::Primaries
-                } else {
-                    Reach::Owners
-                },
-            ),
-            move |core, reply| {
-                core.context.engine.take_replies_of_nodes(id, reply);
-                core.take_finished();
-            },
-        );
-    }
-    if core.context.engine.tasks.are_resting() {
-        core.search.begin_pause(QUERY_PAUSE);
-    } else if !asks {
-        core.search.waited = Duration::ZERO;
-    }
-    core.take_finished();
-}
-
-/// Ends the queries, cursors and temporary indexes whose time is over, and saves graphs.
+/// Ends the cursors and temporary indexes whose time is over, and saves graphs.
 pub(super) fn run_periodic(core: &mut ServerCore) {
     core.context.engine.shard().indexes.look_for_work();
     core.search.new_rules.forget_old(core.context.steady);
-    if core.cluster.is_some() {
-        core.context.engine.time_out_questions();
-        core.take_finished();
-    }
     if core.context.me() != ShardId(0) {
         return;
     }

@@ -1,4 +1,4 @@
-//! The adapter of search and of time series: gives tasks and indexing their time in a tick, and connects them with
+//! The adapter of search and of time series: gives indexing its time in a tick, and connects the indexes with
 //! users and with the other nodes of a cluster. The rest is in [`engine::search`].
 
 mod changes;
@@ -44,24 +44,19 @@ pub(crate) const MODULE: Module = Module {
         {
             core_state::apply_updates(core);
         }
-        if core.context.engine.tasks.need_core() {
-            core_state::continue_tasks(core)
-        }
     },
     has_work: |core| {
         has_denials(core)
             || core.search.temporary.has_work()
             || !core.search.changes.is_empty() && core.search.changes.is_due(core.context.steady)
-            || core.context.engine.tasks.are_ready() && !core.context.is_paused()
-            || may_have_work(core) && core.search.pause.is_none()
+            || may_have_work(core) && core.search.pause.end().is_none()
     },
     deadline: |core| match core.search.changes.is_empty() {
         true => None,
         false => core.search.changes.deadline(),
     },
-    short_deadline: |core| core.search.pause.filter(|_| may_have_work(core)),
-    client_closed: |core, client| core.context.engine.tasks.cancel(client.conn.bits()),
-    is_needed: |core| core.context.engine.tasks.need_core() || !core.search.changes.is_empty(),
+    short_deadline: |core| core.search.pause.end().filter(|_| may_have_work(core)),
+    is_needed: |core| !core.search.changes.is_empty(),
     ..Module::IDLE
 };
 
@@ -73,10 +68,8 @@ fn has_denials(core: &ServerCore) -> bool {
 /// True if there is work for the next tick, or for the end of the pause.
 #[inline]
 fn may_have_work(core: &ServerCore) -> bool {
-    let engine = &core.context.engine;
-    let indexes = &engine.shard_ref().indexes;
-    engine.tasks.are_resting()
-        || core.search.holds_writers.is_some()
+    let indexes = &core.context.engine.shard_ref().indexes;
+    core.search.holds_writers.is_some()
         || indexes.has_work()
             && (can_index(core) && !core.cron.paused || indexes.registry.has_updates())
 }
