@@ -10,7 +10,7 @@ use engine::time::SteadyMillis;
 const MAX_ABANDONED: usize = 64;
 
 /// A link as its owner knows it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct OwnerEnd {
     /// See [`process_number`](super::wire::process_number).
     pub(super) process: u64,

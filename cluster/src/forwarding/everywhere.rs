@@ -146,9 +146,9 @@ impl Everywhere {
         let (mut covered, mut has_open_slots) = (0_i64, false);
         let mut is_undisturbed = has_same_nodes;
         for report in reports {
-            // A server of revision 1 can't tell.
             let [slots, age, open] = counts(report)[..] else {
-                return Next::Reply(reply);
+                is_undisturbed = false;
+                continue;
             };
             covered = covered.saturating_add(slots);
             has_open_slots |= open > 0;

@@ -87,28 +87,19 @@ impl Topic {
         self.depends_on(node, topology) || is_wide && topology.is_owner(node)
     }
 
-    /// Reports the number of its subscribers. A server of revision 1 gets ordinary subscriptions.
-    fn report(&self, count: usize, link: &mut Link, topology: &Topology) {
-        let stem = if link.is_legacy && count == 0 {
-            "unsubscribe"
-        } else {
-            "subscribe"
-        };
-        let command = [self.0.prefix(), stem].concat().into_bytes();
-        if !link.is_legacy {
-            write_words(
-                &mut link.out,
-                &[
-                    b"FORWARD",
-                    b"LISTEN",
-                    &command,
-                    &self.1,
-                    count.to_string().as_bytes(),
-                ],
-            );
-        } else if self.depends_on(&link.origin.node, topology) {
-            write_words(&mut link.out, &[&command, &self.1]);
-        }
+    /// Reports the number of its subscribers.
+    fn report(&self, count: usize, link: &mut Link) {
+        let (command, count) = ([self.0.prefix(), "subscribe"].concat(), count.to_string());
+        write_words(
+            &mut link.out,
+            &[
+                b"FORWARD",
+                b"LISTEN",
+                command.as_bytes(),
+                &self.1,
+                count.as_bytes(),
+            ],
+        );
     }
 }
 
@@ -422,29 +413,14 @@ impl Forwarder {
                 topic.report(
                     audience.subscribers.get(topic).map_or(0, OrderedSet::len),
                     link,
-                    &self.topology,
                 );
             }
             if link.pings.is_empty() {
                 link.active_at = self.now;
             }
-            if !link.is_legacy || self.topology.is_owner(&link.origin.node) {
-                link.ping(since);
-            }
+            link.ping(since);
         }
         Feed::Open(id)
-    }
-
-    /// Servers of revision 1 know only the topics that they owned, so new owners need new feeds.
-    pub(super) fn reopen_legacy_feeds(&mut self) {
-        let legacy = self
-            .links
-            .all
-            .iter()
-            .filter(|(_, it)| it.is_legacy && it.usage == Usage::Feed);
-        for link in Vec::from_iter(legacy.map(|it| *it.0)) {
-            self.links.close(link);
-        }
     }
 
     /// Records that a feed is about to be closed although it is needed.
@@ -512,7 +488,7 @@ impl Forwarder {
         };
         let words: Vec<_> = array_elements(frame).into_iter().filter_map(bulk).collect();
         match words[..] {
-            _ if matches!(frame, PONG | b"+PONG\r\n") || matches!(words[..], [b"pong", _]) => {
+            _ if frame == PONG => {
                 link.pings.pop_front();
                 self.end_gap(id, out);
                 self.feeds.touch();

@@ -6,8 +6,7 @@ use engine::resp::elements::is_error;
 use replication::ReplicationId;
 
 use super::links::{Failure, Usage};
-use super::wire::is_legacy;
-use super::wire::{owner_end, process_number, text_of, write_words};
+use super::wire::{owner_end, text_of, write_words};
 use super::{Action, Facts, Forwarder, LinkId, Node};
 
 /// Time in which a new link has to be greeted.
@@ -76,14 +75,16 @@ impl Forwarder {
             )),
             _ if reply.starts_with(b"?") => Err(fail(&text_of(reply), false)),
             _ if missing != 1 + u8::from(tracks) => Ok(()),
-            _ => match read_welcome(facts, &link.origin.node, is_primary, reply) {
-                None => Err(fail("another server has this address", false)),
-                Some(_) if tracks && is_legacy(reply) => {
-                    Err(fail("it is too old for client-side caching", true))
+            _ => match owner_end(reply) {
+                None => Err(fail("its greeting is malformed", true)),
+                Some(_) if !is_expected(facts, &link.origin.node, is_primary, reply) => {
+                    Err(fail("another server has this address", false))
                 }
-                Some(process) => {
-                    (link.origin.process, link.is_legacy) = (process, is_legacy(reply));
-                    link.owner_end = owner_end(reply);
+                Some(end) => {
+                    link.owner_end = end;
+                    if link.origin.node != Node::Here {
+                        link.origin.process = end.process;
+                    }
                     Ok(())
                 }
             },
@@ -116,22 +117,26 @@ impl Forwarder {
     }
 }
 
-/// Checks the reply to FORWARD OPEN. Returns the number of the owner's process, or None if a
-/// stranger has the owner's address. `is_primary` is true for the address that this replica follows.
-fn read_welcome(facts: &dyn Facts, node: &Node, is_primary: bool, reply: &[u8]) -> Option<u64> {
+/// Checks the reply to FORWARD OPEN. Returns false if a stranger has the owner's address. `is_primary` is true for the address
+/// that this replica follows.
+fn is_expected(facts: &dyn Facts, node: &Node, is_primary: bool, reply: &[u8]) -> bool {
     let Node::At(address) = node else {
-        return Some(0);
+        return true;
     };
     let text = text_of(reply);
-    let mut words = text.split(' ');
-    let process = process_number(words.next()?)?;
-    let history = ReplicationId::parse(words.next()?.as_bytes())?;
-    let is_expected = words.next() == address.id.as_ref().map(|id| id.as_str());
+    let mut words = text.split(' ').skip(1);
+    let Some(history) = words
+        .next()
+        .and_then(|id| ReplicationId::parse(id.as_bytes()))
+    else {
+        return false;
+    };
+    let has_id = words.next() == address.id.as_ref().map(|id| id.as_str());
     // Without a node's ID, only the stream shows who is meant. A balancer or a name with several
     // addresses may lead this link to another primary than the replica's own link.
     let followed = facts
         .followed_history()
         .filter(|_| is_primary && address.id.is_none());
     let is_stranger = facts.is_foreign(history) || followed.is_some_and(|own| own != history);
-    (is_expected && !is_stranger).then_some(process)
+    has_id && !is_stranger
 }

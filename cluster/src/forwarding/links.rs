@@ -89,8 +89,8 @@ pub(super) struct Expected {
 /// A connection to a main port.
 pub(super) struct Link {
     pub(super) origin: Origin,
-    /// None before the greeting, and for a server of an earlier release.
-    pub(super) owner_end: Option<OwnerEnd>,
+    /// Set by the greeting, before which the link carries no job.
+    pub(super) owner_end: OwnerEnd,
     /// The connections that it has named in FORWARD ABANDON since its last refusal.
     pub(super) abandons: Vec<u64>,
     pub(super) identity: Arc<Identity>,
@@ -108,8 +108,6 @@ pub(super) struct Link {
     pub(super) owner_at: Option<SteadyMillis>,
     /// Time of the last reply, or of the first request after it.
     pub(super) active_at: SteadyMillis,
-    /// True if its server is of an earlier release, which knows only revision 1 of the protocol.
-    pub(super) is_legacy: bool,
     /// For each unanswered ping, the time of the first change that it confirms.
     pub(super) pings: VecDeque<SteadyMillis>,
     /// The first error with which the owner has refused to queue a command of a transaction.
@@ -139,10 +137,7 @@ impl Link {
     }
 
     pub(super) fn ping(&mut self, since: SteadyMillis) {
-        match self.is_legacy {
-            true => write_words(&mut self.out, &[b"PING"]),
-            false => write_control(&mut self.out, "PING"),
-        }
+        write_control(&mut self.out, "PING");
         self.pings.push_back(since);
     }
 
@@ -170,10 +165,8 @@ impl Link {
         now: SteadyMillis,
     ) {
         let start = self.out.len();
-        if let Some(end) = self.owner_end {
-            for connection in abandoned.connections_of(end.process) {
-                self.write_abandon(connection);
-            }
+        for connection in abandoned.connections_of(self.owner_end.process) {
+            self.write_abandon(connection);
         }
         if let Some(facts) = scripts {
             facts.write_scripts(&job.request, &mut self.out);
@@ -351,7 +344,7 @@ impl Links {
     fn add(&mut self, id: LinkId, (node, identity): PoolKey, now: SteadyMillis) {
         let link = Link {
             origin: Origin { node, process: 0 },
-            owner_end: None,
+            owner_end: OwnerEnd::default(),
             abandons: Vec::new(),
             identity,
             usage: Usage::Opening(1),
@@ -363,7 +356,6 @@ impl Links {
             may_block: false,
             owner_at: None,
             active_at: now,
-            is_legacy: false,
             pings: VecDeque::new(),
             queueing_error: None,
         };

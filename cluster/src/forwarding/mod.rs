@@ -189,7 +189,6 @@ impl Forwarder {
         if self.topology.has_same_owners(&former) {
             return;
         }
-        self.reopen_legacy_feeds();
         self.version += 1;
         self.freshness = Freshness::default();
         for client in self.clients.iter_mut() {

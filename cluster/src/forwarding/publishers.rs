@@ -107,7 +107,7 @@ impl Client {
         former.is_some()
     }
 
-    /// Handles the end of any job. A node that gives no receipt is gone or of an earlier release.
+    /// Handles the end of any job. A node that gives no receipt is gone.
     #[inline]
     pub(super) fn update_publisher(&mut self, job: &Job, outcome: &Outcome<'_>, now: SteadyMillis) {
         let (Some(publisher), Some(origin)) = (&mut self.writes.publisher, outcome.origin) else {

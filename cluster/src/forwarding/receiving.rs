@@ -117,10 +117,12 @@ impl Forwarder {
                     return;
                 };
                 if !link.abandons.is_empty()
-                    && let Some(end) = link.owner_end
                     && let Some(client) = self.clients.get_mut(client)
                 {
-                    client.writes.abandoned.confirm(end.process, sent_at);
+                    client
+                        .writes
+                        .abandoned
+                        .confirm(link.owner_end.process, sent_at);
                 }
                 // The client has seen QUEUED in place of that error.
                 let outcome = match link.queueing_error.take() {
@@ -339,10 +341,8 @@ impl Forwarder {
             }
         }
         for writer in writers {
-            if let Some(end) = owner_end
-                && let Some(client) = self.clients.get_mut(writer)
-            {
-                client.writes.abandoned.add(end, self.now);
+            if let Some(client) = self.clients.get_mut(writer) {
+                client.writes.abandoned.add(owner_end, self.now);
             }
         }
         for client in closed {

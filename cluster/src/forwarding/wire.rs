@@ -2,25 +2,20 @@
 //!
 //! | Request | Reply | Meaning |
 //! |---|---|---|
-//! | `FORWARD OPEN user protocol db no-touch [hash ..] [PASSWORD password]` | `+run-id/revision/link history [node]` | the connection is a link for such clients |
+//! | `FORWARD OPEN user protocol db no-touch [hash ..] [PASSWORD password]` | `+run-id/2/link history [node]` | the connection is a link for such clients |
 //! | `FORWARD RESUME` | `?RESUMED` | commands run again after a refusal |
 //! | `FORWARD MULTI`, `UNWATCH`, `ASKING` | none | as these commands, but they can't fail |
 //! | `FORWARD SCRIPTS [text ..]` | none | all that the sender has of the scripts which the next command names |
 //! | `FORWARD CANCEL` | none | the blocked command before it is to be refused |
 //! | `FORWARD OFFSET` | `+history offset` | a position of the replication stream after all acknowledged writes |
-//! | `FORWARD SCAN cursor ..` | that of SCAN | SCAN with a cursor that is valid on every server |
-//!
-//! Revision 2 has added these. A server of revision 1 names none in its greeting.
-//!
-//! | Request | Reply | Meaning |
-//! |---|---|---|
+//! | `FORWARD SCAN cursor ..` | that of SCAN | SCAN with a [cursor](crate::commands::scan) that is valid on every server |
 //! | `FORWARD LISTEN command name count` | none, or `[denied, command, name]` | the sender has this number of such subscribers |
 //! | `FORWARD PING` | the push `[pong]` | all earlier requests have had their effect |
 //! | `FORWARD CACHING` | none | as CLIENT CACHING YES |
 //! | `FORWARD SLOTS` | `[count, age, open]` | the node's slots, the milliseconds since they changed, and how many move by MIGRATE |
-//! | `FORWARD RECEIPT` | `+RECENT` if the node has just published, else `+OK` | all nodes have its messages. Earlier releases reply with an error |
-//! | `FORWARD CANCEL BEYOND [entry ..]` | none | the next command gets NOPERM if it may find keys beyond these patterns. Earlier releases ignore it, as nothing is blocked |
-//! | `FORWARD ABANDON link` | none | no command of that link runs after the next command of this link. Earlier releases name no link in their greeting, so they never get it |
+//! | `FORWARD RECEIPT` | `+RECENT` if the node has just published, else `+OK` | all nodes have its messages |
+//! | `FORWARD CANCEL BEYOND [entry ..]` | none | the next command gets NOPERM if it may find keys beyond these patterns |
+//! | `FORWARD ABANDON link` | none | no command of that link runs after the next command of this link |
 //!
 //! A refusal is a line that begins with `?`. An error would not do: a script can write, and then return any error.
 //! The refusal of a blocked read of streams ends with `IDS id ..`, which replace `$` in the next attempt.
@@ -108,7 +103,7 @@ impl Refusal {
     }
 }
 
-/// Separates a refusal from the IDs of streams. Earlier releases ignore both.
+/// Separates a refusal from the IDs of streams.
 const IDS: &str = " IDS ";
 
 /// Appends to a refusal the last arguments of its command: the IDs after which it has waited.
@@ -200,13 +195,8 @@ pub(super) fn owner_end(welcome: &[u8]) -> Option<OwnerEnd> {
     })
 }
 
-/// True if a reply to FORWARD OPEN names no revision.
-pub(super) fn is_legacy(welcome: &[u8]) -> bool {
-    !welcome.contains(&b'/')
-}
-
-/// The cursor of FORWARD SCAN for that of a client. It has 16 more bits of position before those
-/// of the process, as servers of revision 1 expect.
+/// The cursor of FORWARD SCAN for that of a client. It has the owner's whole position, of which a client's cursor lacks the lowest
+/// 16 bits, as it has to fit into a double.
 pub fn long_cursor(cursor: u64) -> u64 {
     cursor >> 16 << 32 | cursor & 0xffff
 }
@@ -397,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_current_greeting_names_its_link() {
+    fn a_greeting_names_its_link() {
         let history = ReplicationId::from_random([1; 20]);
         let current = format!("+{}\r\n", welcome("00000000000000ffab", 7, history, None));
         let end = OwnerEnd {
@@ -405,12 +395,7 @@ mod tests {
             connection: 7,
         };
         assert_eq!(owner_end(current.as_bytes()), Some(end));
-        for revision in ["", "/2"] {
-            assert_eq!(
-                owner_end(current.replace("/2/7", revision).as_bytes()),
-                None
-            );
-        }
+        assert_eq!(owner_end(current.replace("/7", "").as_bytes()), None);
     }
 
     #[test]
