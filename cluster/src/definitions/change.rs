@@ -47,8 +47,6 @@ pub enum Request {
         /// The version that it needs.
         base: Version,
     },
-    /// Make the change on all primaries without a condition, as one of them has no versions.
-    SpreadUnversioned,
 }
 
 /// The result of a [`Request`].
@@ -72,8 +70,6 @@ pub enum Answer {
         /// True if documents are left.
         has_more: bool,
     },
-    /// A reply of OK.
-    Done,
     /// An error, with its code.
     Error(String),
 }
@@ -108,7 +104,6 @@ enum Stage {
     Confirming {
         next: Version,
     },
-    SpreadingUnversioned,
 }
 
 /// The deletion of the documents that go with an index.
@@ -125,8 +120,6 @@ pub struct Change {
     extent: Extent,
     stage: Stage,
     deletion: Option<Deletion>,
-    /// True if a primary runs a release without versions.
-    is_unversioned: bool,
     /// Milliseconds for which the change waits for the primaries to agree.
     patience: i64,
     /// The start of that time.
@@ -142,7 +135,6 @@ impl Change {
             extent,
             stage: Change::first_stage(extent),
             deletion: None,
-            is_unversioned: false,
             patience,
             waits_since: now,
             pause: 0,
@@ -178,7 +170,6 @@ impl Change {
             },
             Stage::Deciding { base, .. } => Request::Decide { base },
             Stage::Spreading { base, .. } => Request::Spread { base },
-            Stage::SpreadingUnversioned => Request::SpreadUnversioned,
         }
     }
 
@@ -206,10 +197,6 @@ impl Change {
             },
             (Stage::Surveying, Answer::OtherOwners) => self.begin_again(now),
             (Stage::Confirming { .. }, Answer::OtherOwners) => self.await_laggards(now),
-            (Stage::Surveying, Answer::Error(why)) if why.contains("unknown command") => {
-                self.is_unversioned = true;
-                self.enter(Stage::Checking { expected: None }, now)
-            }
             (Stage::Checking { .. }, Answer::Checked { base, next, scope }) => {
                 self.take_check(base, next, scope, now)
             }
@@ -234,7 +221,6 @@ impl Change {
             (Stage::Confirming { next }, Answer::Versions(found)) => {
                 self.confirm(next, &found, now)
             }
-            (Stage::SpreadingUnversioned, Answer::Done) => Progress::End(Ok(())),
             (_, Answer::Error(why)) => self.fail(why),
             _ => self.fail("ERR A primary has sent a malformed reply".to_owned()),
         }
@@ -253,8 +239,6 @@ impl Change {
         now: SteadyMillis,
     ) -> Progress {
         let stage = match (scope, self.deletion) {
-            // Each primary deletes its documents before it takes such a change.
-            _ if self.is_unversioned => Stage::SpreadingUnversioned,
             (None, _) => Stage::Deciding { base, next },
             (Some(scope), None) => {
                 self.deletion = Some(Deletion {
@@ -336,11 +320,6 @@ impl Change {
             Stage::Surveying | Stage::Checking { .. } | Stage::Purging { .. } => false,
             Stage::Deciding { .. } => why.starts_with("UNCERTAIN"),
             Stage::Spreading { .. } | Stage::Confirming { .. } => true,
-            Stage::SpreadingUnversioned => {
-                let error =
-                    format!("UNCERTAIN Some primaries may have made the change. Repeat it: {why}");
-                return Progress::End(Err(error));
-            }
         };
         Progress::End(Err(if may_be_made {
             format!(

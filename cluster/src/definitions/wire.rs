@@ -17,7 +17,6 @@ pub fn words_of(request: Request, command: &OwnedArgs) -> OwnedArgs {
         Request::Decide { base } | Request::Spread { base } => {
             (format!("_ft.change {base}"), String::new())
         }
-        Request::SpreadUnversioned => ("_ft.apply".to_owned(), String::new()),
     };
     let before = before.split_whitespace().map(str::as_bytes);
     let after = after.split_whitespace().map(str::as_bytes);
@@ -35,7 +34,6 @@ pub fn answer_of(request: Request, reply: &[u8], owners: u64) -> Answer {
     let words = Vec::from_iter(array_elements(reply).into_iter().filter_map(bulk));
     let answer = match (request, &words[..]) {
         (Request::Survey, _) => surveyed(&words, owners),
-        (Request::SpreadUnversioned, _) => Some(Answer::Done),
         (Request::Purge { .. }, _) => integer(reply).map(|shards| Answer::Purged {
             has_more: shards > 0,
         }),

@@ -61,7 +61,7 @@ pub fn read_definitions(
             let dump = words_of(ask(peer, &[b"_FT.DEFINITIONS", b"DUMP"])?);
             fetched.indexes = Some(dump).filter(|dump| is_wanted(dump));
         }
-        // Redis has no versions, and earlier releases send their indexes with the slots.
+        // Redis has no versions.
         Err(error) if !error.to_string().contains("unknown command") => return Err(error),
         Ok(_) | Err(_) => {}
     }

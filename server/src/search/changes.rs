@@ -32,8 +32,6 @@ pub(super) struct Command {
     pub(super) caller: Caller,
     pub(super) db: DbIndex,
     pub(super) words: OwnedArgs,
-    /// True if a node of an earlier release repeats a drop, which may have been made already.
-    pub(super) is_repeated: bool,
 }
 
 struct Running {
@@ -150,9 +148,6 @@ fn send(core: &mut ServerCore, id: u64) {
             ask_primaries(core, &words, (Merge::First, Reach::FirstOwner), then)
         }
         Request::Purge { .. } => ask_primaries(core, &words, (Merge::Sum, Reach::Primaries), then),
-        Request::SpreadUnversioned => {
-            ask_primaries(core, &words, (Merge::First, Reach::Primaries), then)
-        }
         Request::Survey | Request::Spread { .. } | Request::Check { .. } => {
             ask_primaries(core, &words, (Merge::Concat, Reach::Primaries), then)
         }
@@ -170,10 +165,8 @@ fn take(core: &mut ServerCore, id: u64, answer: Answer) {
             all.insert(id, running);
             return;
         }
-        Progress::End(Err(why)) if !running.command.is_repeated || why != "Unknown Index name" => {
-            format!("-{why}\r\n")
-        }
-        Progress::End(_) => match running.changed_words {
+        Progress::End(Err(why)) => format!("-{why}\r\n"),
+        Progress::End(Ok(())) => match running.changed_words {
             Some(count) => format!(":{count}\r\n"),
             None => "+OK\r\n".to_owned(),
         },

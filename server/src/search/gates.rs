@@ -69,13 +69,12 @@ const TOO_MANY: CommandError =
     CommandError::new("TRYAGAIN Too many changes of indexes are under way");
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
-    let is_repeated = candidate.row().docs.is_internal;
     let view = candidate
         .core
         .cluster
         .as_ref()
         .map(|cluster| &**cluster.view);
-    let shared = view.filter(|view| !is_repeated && view.has_other_primaries());
+    let shared = view.filter(|view| view.has_other_primaries());
     let extent = match shared {
         Some(_) if candidate.is_queued() => return Err(NOT_QUEUED.into()),
         // The change would wait for it in vain.
@@ -84,7 +83,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         None if candidate.is_queued() => return Ok(()),
         None => Extent::Server,
     };
-    let words = original_words(candidate, is_repeated);
+    let words = original_words(candidate);
     if extent == Extent::Server && !deletes_documents(&words.as_args()) {
         return Ok(());
     }
@@ -104,7 +103,6 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         caller,
         db: connection.db,
         words,
-        is_repeated,
     };
     connection.hold = Hold::Answer;
     connection.replication.note_write();
@@ -123,10 +121,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
 }
 
 /// The change under its public name, which `rename-command` may have replaced.
-fn original_words(candidate: &Candidate<'_>, is_repeated: bool) -> OwnedArgs {
-    if is_repeated {
-        return OwnedArgs::copy(&candidate.args.skip(1));
-    }
+fn original_words(candidate: &Candidate<'_>) -> OwnedArgs {
     let name = public_name(candidate.row().name().to_string().as_bytes()).unwrap_or_default();
     let arguments = candidate.args.skip(1);
     [name.as_bytes()]

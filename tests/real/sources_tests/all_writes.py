@@ -65,7 +65,7 @@ FT.DROPINDEX index DD; FT.ALIASADD|FT.ALIASUPDATE alias index; FT.ALIASDEL alias
 """
 RARE_OF_DATABASES = "SWAPDB 0|1|2 0|1|2"
 # Only servers send these: the moves of slots, and the nodes' agreement on their indexes.
-AMONG_SERVERS = {"cluster|importslots", "trimslots", "_ft.adopt", "_ft.apply", "_ft.change", "_ft.expire", "_ft.purge"}
+AMONG_SERVERS = {"cluster|importslots", "trimslots", "_ft.adopt", "_ft.change", "_ft.expire", "_ft.purge"}
 TAGS = "abcd"
 
 

@@ -60,7 +60,7 @@ const WITHOUT_CASE: &[&str] = &[
     "cluster|addslots", "cluster|addslotsrange", "cluster|delslots", "cluster|delslotsrange",
     "cluster|migrateslots", "trimslots", "debug|trim-slots", "hotkeys|start", "config|set",
     // Nodes wrap these around commands that have a case.
-    "_ft.apply", "_ft.change", "_ft.check", "_ft.part", "_ft.purge", "_ts.part",
+    "_ft.change", "_ft.check", "_ft.part", "_ft.purge", "_ts.part",
     // Its arguments are a dump of definitions.
     "_ft.adopt",
     // An index has at most 1,024 fields.

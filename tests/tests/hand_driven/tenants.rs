@@ -60,7 +60,7 @@ fn only_the_user_of_the_nodes_runs_their_commands() {
         let mut scene = Scene::new(rules);
         let mut names = Vec::from_iter(table().ids().map(|id| table().full_name(id).to_string()));
         names.retain(|name| name.starts_with('_') && name != "_ft.definitions");
-        assert!(names.len() >= 8);
+        assert!(names.len() >= 7);
         for name in names {
             assert_eq!(
                 scene.is_denied(&format!("{name} 0-0 FT.DROPINDEX shop")),

@@ -162,7 +162,7 @@ fn change(
     Change::parse(verb, &args.skip(2))?;
     context.log().nothing();
     if version(args.at(1))? == found {
-        define(verb, true, context, &args.skip(2))?;
+        define(verb, Origin::Log, context, &args.skip(2))?;
     }
     reply_with(&[found.to_string()], reply);
     Ok(())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use search::schema::{Catalog, Change, Definition, Index, Origin, Verb};
 
 use super::deletion::{delete_all, drop_with_documents};
-use super::{INDEX, OPTIONS, Use, check_access, docs, node_row, row, speaks_for_all, syntax, text};
+use super::{INDEX, Use, check_access, docs, row, speaks_for_all, syntax, text};
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::{Acl, Flags};
 use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
@@ -179,26 +179,6 @@ pub(super) const DICTDEL: Command = defining!(
     )
 );
 
-pub(super) const APPLY: Command = node_row(
-    head("_ft.apply", |args, _| {
-        Ok(Change::parse(verb_of(args.at(1))?.1, &args.skip(1)).map(drop)?)
-    }),
-    Arity::AtLeast(3),
-    DEFINES.union(Flags::ADMIN).union(Flags::NOSCRIPT),
-    everywhere(
-        |context, args, reply| {
-            define(verb_of(args.at(1))?.1, true, context, &args.skip(1)).map(|_| reply.ok())
-        },
-        Join::First,
-    ),
-    docs(
-        DELETES,
-        "Repeats a change of a search index in a cluster with nodes of an earlier release",
-        &[text("command"), OPTIONS],
-    )
-    .internal(),
-);
-
 pub(super) fn verb_of(name: &[u8]) -> CommandResult<(&'static str, Verb)> {
     find_verb(name).ok_or(CommandError::SYNTAX)
 }
@@ -264,26 +244,25 @@ fn define_and_reply(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> CommandResult {
-    match define(verb, false, context, args)? {
+    let origin = if context.caller().applies() {
+        Origin::Log
+    } else {
+        Origin::Client
+    };
+    match define(verb, origin, context, args)? {
         Some(changed_words) => reply.count(changed_words),
         None => reply.ok(),
     }
     Ok(())
 }
 
-/// Makes a change. With `is_repeated`, another node has sent it, perhaps for the second time.
-/// Returns [`Checked::changed_words`].
+/// Makes a change. Returns [`Checked::changed_words`].
 pub(super) fn define(
     verb: Verb,
-    is_repeated: bool,
+    origin: Origin,
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
 ) -> CommandResult<Option<usize>> {
-    let origin = if is_repeated || context.caller().applies() {
-        Origin::Log
-    } else {
-        Origin::Client
-    };
     let Checked {
         in_the_way,
         purged,
@@ -295,9 +274,6 @@ pub(super) fn define(
     }
     if let Some(index) = purged {
         delete_all(context, index.serial)?;
-    }
-    if is_repeated && catalog.is_like(&context.shard().catalog()) {
-        return Ok(changed_words);
     }
     let subject = catalog
         .find(args.at(1))

@@ -32,7 +32,6 @@ pub(super) const FAMILY: &[&Command] = &[
     &define::SYNUPDATE,
     &define::DICTADD,
     &define::DICTDEL,
-    &define::APPLY,
     &agreement::DEFINITIONS,
     &agreement::CHECK,
     &agreement::CHANGE,

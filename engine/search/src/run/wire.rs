@@ -20,7 +20,6 @@ use crate::filter::Statistics;
 use crate::index::Failures;
 use crate::pipeline::Row;
 use crate::plan::{Plan, Request};
-use crate::schema::{Definition, Hint};
 
 /// Has to change with this format, and with the columns that a command gets.
 const REVISION: u64 = 1;
@@ -106,13 +105,14 @@ fn read_slots(reader: &mut Reader<'_>) -> Option<IdSet> {
     (words.len() <= usize::from(Slot::COUNT) / 64).then(|| IdSet::of_words(words))
 }
 
-/// Differs if two nodes would make different plans of one command. Releases that know no strays thus ask for a later attempt.
-fn fingerprint(plan: &Plan, definition: &Definition, aim: Aim) -> u64 {
+/// Differs if two nodes would make different plans of one command.
+fn fingerprint(plan: &Plan, aim: Aim) -> u64 {
     let (mut bytes, terms) = (
         vec![plan.settings.dialect, plan.settings.scorer as u8],
         plan.legs.iter().flat_map(|it| &it.filter.terms),
     );
-    definition
+    plan.index
+        .definition
         .without_epsilons()
         .creation()
         .iter()
@@ -125,22 +125,11 @@ fn fingerprint(plan: &Plan, definition: &Definition, aim: Aim) -> u64 {
     hash(&bytes, HashSeed(REVISION))
 }
 
-fn accepts_fingerprint(theirs: u64, plan: &Plan, aim: Aim) -> bool {
-    let definition = &plan.index.definition;
-    if theirs == fingerprint(plan, definition, aim) {
-        return true;
-    }
-    // Earlier releases give a wide index this hint only when they load it.
-    let mut earlier = definition.clone();
-    earlier.hints.remove(&Hint::MaxTextFields);
-    theirs == fingerprint(plan, &earlier, aim)
-}
-
 pub(super) fn question(round: &Round, plan: &Plan) -> Vec<u8> {
     let mut out = Vec::new();
     for item in [
         plan.request as u64,
-        fingerprint(plan, &plan.index.definition, round.aim),
+        fingerprint(plan, round.aim),
         round.leg as u64,
         round.aim as u64,
     ] {
@@ -198,7 +187,7 @@ pub(super) fn read_question(question: &[u8], plan: &Plan) -> Result<Round> {
     };
     let round = read();
     let aim = round.as_ref().map_or(Aim::Rows, |round| round.aim);
-    if !their_fingerprint.is_some_and(|theirs| accepts_fingerprint(theirs, plan, aim)) {
+    if their_fingerprint != Some(fingerprint(plan, aim)) {
         return Err("TRYAGAIN The nodes differ in the definition of the index, or in their search-default-* parameters".into());
     }
     Ok(round.ok_or(MALFORMED)?)

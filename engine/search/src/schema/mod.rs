@@ -116,8 +116,8 @@ impl Definition {
         )
     }
 
-    /// The form in which nodes compare an index. Earlier releases drop the EPSILON of a schema, so a node lacks it if it runs such
-    /// a release, or has loaded its snapshot.
+    /// The form in which nodes compare an index. A snapshot may lack the EPSILON of a schema, so nodes with the same version of
+    /// the definitions can differ in it.
     pub fn without_epsilons(&self) -> Cow<'_, Definition> {
         let mut plain = Cow::Borrowed(self);
         for (number, field) in self.fields.iter().enumerate() {

@@ -259,8 +259,8 @@ impl Definition {
 
     /// The commands that create this index.
     pub fn commands(&self) -> Vec<OwnedArgs> {
-        // Without a separator, a tag of a hash would get a comma. `creation` can't add it, as nodes compare those words with
-        // earlier releases.
+        // Without a separator, a tag of a hash would get a comma. `creation` can't add it, as those words are a part of
+        // the fingerprint that nodes exchange.
         let mut explicit = self.clone();
         for field in &mut explicit.fields {
             if !self.is_json

@@ -11,8 +11,8 @@ use std::fmt;
 
 use data::table::hash::{HashSeed, hash};
 
-/// Begins the argument of the PING that records a version in the log. Redis and earlier releases
-/// of Darter skip a PING, whereas a command of our own would stop them.
+/// Begins the argument of the PING that records a version in the log. Redis skips a PING, whereas a command of
+/// our own would stop it.
 const NOTE: &str = "darter-definitions ";
 
 /// Catalogs with the same version have the same definitions. The greater version is the newer one.

@@ -191,8 +191,8 @@ fn quantile_takes_a_resolution() {
 }
 
 #[test]
-fn a_node_with_maxtextfields_answers_a_node_without() {
-    let nodes = ["", "MAXTEXTFIELDS", "NOFIELDS"].map(|hint| {
+fn only_a_node_with_the_same_definition_answers() {
+    let nodes = ["", "NOFIELDS"].map(|hint| {
         let mut data = Data::default();
         data.define(Verb::Create, &format!("FT.CREATE i {hint} SCHEMA t TEXT"))
             .unwrap();
@@ -205,7 +205,7 @@ fn a_node_with_maxtextfields_answers_a_node_without() {
         panic!("it has to ask")
     };
     let answers = |data: &Data| Query::part(plan(data), data.index(), &question, start).is_ok();
-    assert_eq!(nodes.each_ref().map(answers), [true, true, false]);
+    assert_eq!(nodes.each_ref().map(answers), [true, false]);
 }
 
 #[test]

@@ -166,9 +166,8 @@ impl Import {
             let keys = found_at_all(row, &args);
             let is_write = row.flags.intersects(Flags::WRITE | Flags::MAY_REPLICATE)
                 && !matches!(row.run, Run::Session(_) | Run::Script);
-            // Earlier releases send the search indexes with the keys.
             if !is_write
-                || keys.is_empty() && !row.flags.contains(Flags::DEFINES_INDEX)
+                || keys.is_empty()
                 || keys
                     .iter()
                     .any(|(at, _)| !self.slots.contains(Slot::of(args.at(*at))))

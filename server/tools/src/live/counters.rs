@@ -36,7 +36,7 @@ pub(crate) fn changes_definitions(name: &str) -> bool {
 fn drops_index(name: &str) -> bool {
     let is_of_darter = matches!(
         name,
-        "_ft.change" | "_ft.purge" | "_ft.expire" | "_ft.adopt" | "_ft.apply"
+        "_ft.change" | "_ft.purge" | "_ft.expire" | "_ft.adopt"
     );
     is_of_darter || name.contains("ft.drop") || name.contains("ft._drop")
 }
