@@ -35,7 +35,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
-          # tests/long/rolling_upgrade builds an earlier release.
+          # tests/long/rolling_upgrade builds the last release.
           fetch-depth: 0
       - run: rustup toolchain install
       - uses: taiki-e/install-action@v2

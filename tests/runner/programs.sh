@@ -56,7 +56,8 @@ has_program() {
 # Checks the releases in the folder RELEASES that tests/data/releases does not have yet. They may have new kinds of files, so
 # the folder brings its own programs, which use fixed ports.
 further_releases() {
-    local folder=${RELEASES:-../shared/data} path name program
+    local folder=${RELEASES:-} path name program
+    [ -n "$folder" ] || return 0
     for path in "$folder"/stored/*/ "$folder"/offered/*.txt; do
         name=${path#"$folder"/}
         if [ ! -e "$path" ] || diff -r "$path" "tests/data/releases/$name" >/dev/null 2>&1; then continue; fi

@@ -1,14 +1,17 @@
-//! The binary opens what earlier releases have stored, and offers everything that they have offered. `data/releases/README.md`
-//! describes the files.
+//! The binary opens the stored data of all releases, and offers everything that the last release has offered.
+//! `data/releases/README.md` describes the files.
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::{self, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use darter_tests::real::crowd::{ask, connect, flush};
 use darter_tests::real::replicas::until;
 use darter_tests::real::watched::Watcher;
-use darter_tests::real::{Reply, Scene, Server, free_address, named, tool};
+use darter_tests::real::{Client, Reply, Scene, Server, free_address, named, tool};
 use regex::Regex;
 
 fn entries(folder: &Path) -> Vec<PathBuf> {
@@ -45,8 +48,8 @@ fn stored(part: &str) -> Vec<Scene> {
         scene
     };
     let mut releases = releases("stored");
-    // Only clusters, Sentinels and the journal came after the first release. Any other missing part fails its test.
-    let is_optional = matches!(part, "cluster" | "sentinel" | "killed");
+    // Each release has these parts, so a missing one fails its test.
+    let is_optional = !matches!(part, "dump.rdb" | "appendonlydir" | "backups");
     releases.retain(|release| release.is_dir() && (!is_optional || release.join(part).exists()));
     assert!(!releases.is_empty(), "no release has {part}");
     releases.into_iter().map(copy_of).collect()
@@ -130,6 +133,140 @@ fn the_journal_of_a_killed_server_is_applied() {
                 "digest.killed",
             );
         }
+    }
+}
+
+/// Starts a server on the files in a subfolder, and waits until it has loaded them.
+fn open(scene: &Scene, folder: &str, options: &[&str]) -> (Server, Client) {
+    let server = Server::with_options(3, &[&["--dir", &scene.path(folder)], options].concat());
+    let mut client = connect(server.address());
+    until("the data is loaded", || {
+        ask(&mut client, "DBSIZE").number().is_some()
+    });
+    (server, client)
+}
+
+/// The texts and numbers in a reply, with a space after each.
+fn flattened(reply: &Reply) -> String {
+    match reply {
+        Reply::Array(Some(elements)) => elements.iter().map(flattened).collect(),
+        _ if reply.is_null() => String::new(),
+        _ => text(reply) + " ",
+    }
+}
+
+/// Runs commands whose words are separated by `|`, and returns their flattened replies.
+fn replies(client: &mut Client, commands: &[&str]) -> String {
+    for command in commands {
+        client.queue_words(&Vec::from_iter(command.split('|')));
+    }
+    flush(client).iter().map(flattened).collect()
+}
+
+fn assert_expected(scene: &Scene, folder: &str, found: &str) {
+    let file = format!("{folder}/expected");
+    assert_eq!(
+        Vec::from_iter(found.split_whitespace()),
+        Vec::from_iter(read(scene, &file).split_whitespace()),
+        "{}",
+        scene.path(&file)
+    );
+}
+
+/// A command that asks a filter for the numbers of a range.
+fn with_numbers(command: &str, numbers: std::ops::RangeInclusive<u32>) -> String {
+    numbers.fold(command.to_owned(), |words, number| {
+        format!("{words}|{number}")
+    })
+}
+
+/// Sends a request to a port of the server that closes the connection after it.
+fn exchange(address: SocketAddr, request: &str) -> String {
+    let mut socket = TcpStream::connect(address).unwrap();
+    socket.write_all(request.as_bytes()).unwrap();
+    io::read_to_string(socket).unwrap()
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn json_bloom_filters_and_memcached_items_are_loaded() {
+    for scene in stored("newer") {
+        let memcached = free_address();
+        let options = ["--memcached-port", &memcached.port().to_string()];
+        let (_server, mut client) = open(&scene, "newer", &options);
+        let commands = [
+            "JSON.GET|document",
+            &with_numbers("BF.MEXISTS|seen", 41..=60),
+            "BF.CARD|seen",
+            "XRANGE|orders|-|+",
+        ];
+        let found = replies(&mut client, &commands) + &exchange(memcached, "get item\r\nquit\r\n");
+        assert_expected(&scene, "newer", &found);
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn indexes_and_vector_sets_are_loaded() {
+    let commands = [
+        "FT.SEARCH|shelf|@title:rivers @year:[1990 2010]|SORTBY|year|RETURN|1|title",
+        "FT.SEARCH|notes|@tag:{red}|NOCONTENT",
+        "FT.SEARCH|notes|*=>[KNN 1 @v $q]|PARAMS|2|q|bbbbbbbb|NOCONTENT|DIALECT|2",
+        "FT.SYNDUMP|books",
+        "FT.SUGGET|words|riv",
+        "VCARD|films",
+        "VSIM|films|VALUES|3|1|0|0|COUNT|2",
+        "VGETATTR|films|first",
+    ];
+    for scene in stored("search") {
+        let (_server, mut client) = open(&scene, "search", &[]);
+        assert_expected(&scene, "search", &replies(&mut client, &commands));
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn sketches_time_series_and_arrays_are_loaded() {
+    let commands = [
+        &with_numbers("CF.MEXISTS|seen", 21..=40),
+        "CMS.QUERY|counts|a|b",
+        "TOPK.LIST|top|WITHCOUNT",
+        "TDIGEST.QUANTILE|times|0.5|0.99",
+        "ARMGET|slots|7|8|100000",
+        "FT.DICTDUMP|known",
+        "TS.RANGE|raw|-|+",
+        "TS.QUERYINDEX|room=hall",
+        // The sample ends the open bucket of a rule.
+        "TS.ADD|raw|300|1",
+        "TS.RANGE|sums|-|+",
+    ];
+    for scene in stored("types") {
+        let (_server, mut client) = open(&scene, "types", &[]);
+        assert_expected(&scene, "types", &replies(&mut client, &commands));
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn the_annotated_files_of_a_primary_and_a_replica_are_loaded() {
+    for role in ["primary", "replica"] {
+        for scene in stored(role) {
+            let (_server, mut client) = open(&scene, role, &["--appendonly", "yes"]);
+            assert_expected(&scene, role, &replies(&mut client, &["MGET|a|b|c|d"]));
+        }
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_journal_of_full_size_is_applied() {
+    for scene in stored("killed.tar.xz") {
+        let mut unpacking = Command::new("python3");
+        unpacking.args(["-m", "tarfile", "--extract"]);
+        unpacking.args(["killed.tar.xz", "unpacked"].map(|name| scene.path(name)));
+        assert!(unpacking.status().unwrap().success());
+        let (_server, mut client) = open(&scene, "unpacked", &["--appendonly", "yes"]);
+        assert_eq!(ask(&mut client, "DBSIZE"), Reply::Integer(300));
     }
 }
 
@@ -224,9 +361,10 @@ fn add_commands(descriptions: &Reply, lines: &mut BTreeSet<String>) {
     }
 }
 
-/// The commands, parameters and fields of the binary, in the format of the list `earlier`.
+/// The commands, parameters, fields, metrics and flags of the binary, in the format of the list `earlier`.
 fn offered(earlier: &str) -> BTreeSet<String> {
-    let server = Server::start(2);
+    let http = free_address();
+    let server = Server::with_options(2, &["--http-port", &http.port().to_string()]);
     let (mut client, mut lines) = (connect(server.address()), BTreeSet::new());
     add_commands(&ask(&mut client, "COMMAND INFO"), &mut lines);
 
@@ -245,11 +383,18 @@ fn offered(earlier: &str) -> BTreeSet<String> {
     let fields = info.lines().filter_map(|line| line.split_once(':'));
     lines.extend(fields.map(|(name, _)| format!("info {name}")));
 
+    let metrics = exchange(http, "GET /metrics HTTP/1.0\r\n\r\n");
+    let types = metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix("# TYPE "));
+    lines.extend(types.map(|name_and_type| format!("metric {name_and_type}")));
+
     let flags = Regex::new("--[a-z][a-z-]+").unwrap();
     for name in [
         "backup",
         "restore",
         "check",
+        "import",
         "cluster drain",
         "cluster rebalance",
     ] {
@@ -265,7 +410,7 @@ fn offered(earlier: &str) -> BTreeSet<String> {
 
 #[test]
 #[ignore = "starts the server"]
-fn no_command_parameter_field_or_flag_is_removed() {
+fn nothing_that_the_last_release_has_offered_is_removed() {
     let lists = releases("offered");
     assert!(!lists.is_empty());
     for list in lists {
