@@ -70,7 +70,7 @@
     {{- if and (eq .name "REDISCLI_AUTH") $secret (ne $secret $mounted) (ne $.Values.architecture "single") }}
       {{- $former := lookup "v1" "Secret" $.Release.Namespace .valueFrom.secretKeyRef.name | dig "data" "password" "" }}
       {{- if and $former (ne $former (get (include "darter.passwords" $ | fromYaml) "password")) }}
-        {{- fail "The password can't change together with the name of its Secret, or with the upgrade from chart 0.1.0. Change it afterwards" }}
+        {{- fail "The password can't change together with the name of its Secret. Change it afterwards" }}
       {{- end }}
     {{- end }}
   {{- end }}

@@ -1,11 +1,10 @@
 """What a release meets over the years, while clients write. The tests of a class share one release, and each can run alone."""
 
 import json
-import os
 import unittest
 
 from manual_pages import blocks
-from release import PASSWORD, PATIENCE, WORK, Namespace, Release, until, writing
+from release import PASSWORD, PATIENCE, Namespace, Release, until, writing
 from resp_link import ReplyError
 from test_scenarios import Installed
 
@@ -171,16 +170,6 @@ class Others(unittest.TestCase):
             until("the replica", lambda: len(group.ask("darter-0", "SENTINEL", "REPLICAS", "mymaster", port=26379)) == 3)
             group.apply()
             self.assertNotIn("+reset-master", group.kubectl("logs", "darter-0"))
-
-    @unittest.skipUnless(os.environ.get("FORMER_DARTER"), "needs FORMER_DARTER")
-    def test_upgrade_from_the_former_release(self) -> None:
-        for architecture in "sentinel", "cluster":
-            with Release(f"former-{architecture}", {"architecture": architecture, "image": {"tag": "former"}} | QUICK) as release:
-                release.apply(WORK / "former-chart")
-                release.settle()
-                with writing(release):
-                    release.shell(f"helm upgrade darter packages/chart --reuse-values --set image.tag=latest --wait --timeout {PATIENCE}s")
-                self.assertNotIn("darter_version:0.", release.ask("darter-0", "INFO", "server"))
 
     def test_releases_that_share_a_claim_keep_their_backups(self) -> None:
         with Namespace("shared-claim") as namespace, namespace.keeping_logs():
