@@ -78,7 +78,7 @@ impl Machine {
             is_of_primary: stored.is_of_primary,
         });
         let has_keys = !stored.slots.is_empty();
-        // An append-only file has every write, but no offset to compare.
+        // The node's own append-only file counts as complete, so it waits for no replica's offset.
         self.restart = match stored.is_from_log && (has_keys || stored.may_be_empty) {
             true => Restart::Done,
             false => Restart::Comparing(Comparison {

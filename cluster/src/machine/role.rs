@@ -44,7 +44,7 @@ pub(super) struct Data {
     /// This node has turned to another primary since its start.
     pub(super) has_changed_primary: bool,
     /// The offset of `stored` if it is beyond the snapshot that the primary has loaded, and otherwise 0. After a start from
-    /// an AOF, `offset` is 0 instead: a primary that has done the same counts from 0, so a stale replica would look newer.
+    /// an AOF, `offset` is 0 instead: the primary may have restarted and begun another history, against which a stale replica would look newer.
     pub(super) offset_beyond_primary: u64,
 }
 

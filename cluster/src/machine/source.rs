@@ -36,7 +36,7 @@ pub struct Content {
     pub offset: u64,
     /// It has keys.
     pub has_keys: bool,
-    /// It has an append-only file, which keeps the data through a restart, but not the offset.
+    /// It has an append-only file, which keeps the data through a restart.
     pub has_log: bool,
     /// It may have accepted a write since its start, or has loaded the writes of its last run from its AOF.
     pub is_written: bool,

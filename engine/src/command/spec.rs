@@ -26,7 +26,7 @@ pub enum Arity {
     /// This number or more.
     AtLeast(usize),
     /// Exactly this many in Redis, and more with Darter's own options. COMMAND reports the count of
-    /// Redis, as earlier releases did.
+    /// Redis.
     Extended(usize),
 }
 

@@ -32,7 +32,7 @@ pub enum Part {
     },
     /// A unit of its own after that: a served blocked client, or an expired key. The shard numbers them.
     Alone(u64),
-    /// A PUBLISH in the journal of an earlier release, where it was a unit of its own.
+    /// A PUBLISH as a unit of its own. Nothing writes it, but stored journals can contain it.
     Message(u64),
     /// No command, but a mark, see [`LogStream::mark`].
     Mark(u64),

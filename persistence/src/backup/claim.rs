@@ -19,8 +19,8 @@ use crate::disk::folder_of;
 /// Start of the name of each unfinished directory.
 pub const UNFINISHED: &str = ".unfinished";
 
-/// Time without a change after which a directory counts as abandoned if no lock can show it: earlier releases and some file
-/// systems have none.
+/// Time without a change after which a directory counts as abandoned if no lock can show it: some file systems
+/// have no locks.
 const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
 
 /// The right to use an unfinished directory. Dropping it deletes the directory.

@@ -69,7 +69,7 @@ pub struct Origin {
     pub timestamps: Option<bool>,
     /// Address of the server.
     pub source: String,
-    /// Name that all backups of one server, group or cluster have. Earlier releases recorded none, nor the next three fields.
+    /// Name that all backups of one server, group or cluster have. A stored backup may lack it, and the next three fields.
     pub source_name: Option<String>,
     /// The server as the user named it, with the tool's machine if the address is local.
     pub source_place: Option<String>,
@@ -107,7 +107,7 @@ pub struct Origin {
 }
 
 /// The words around the slots in the line of `left-out` that names slots without an owner. Backups without the field `unowned-slots`
-/// have only that line, and the releases that wrote them read only that line.
+/// have only that line.
 const UNOWNED: [&str; 2] = ["the slots ", ", which have no owner"];
 
 impl Origin {
@@ -367,7 +367,7 @@ name = "dump.rdb"
 bytes = 68166
 sha256 = "d78da3de5f4c65609c4f1b0877147798fb450eae51bd8a0a3e2af868e240d0ca"
 "#;
-        let inventory = Inventory::parse(text).expect("an earlier release wrote it");
+        let inventory = Inventory::parse(text).expect("such backups are stored");
         assert_eq!(inventory.text().expect("it is valid"), text);
         assert_eq!(Inventory::parse(&format!("new = 1\n{text}")), Ok(inventory));
         let with_gap = Inventory::parse(&format!(

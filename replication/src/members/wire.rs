@@ -134,7 +134,7 @@ impl FromStr for ListAge {
 }
 
 /// `GROUP TERM VERSION COPIES SPARED MEMBER ..`, where a member is `+NUMBER@ADDRESS`, or `-NUMBER@ADDRESS` if it is passive.
-/// `>NUMBER` follows if it has an heir; commit 5ccc01b takes that for a part of the address.
+/// `>NUMBER` follows if it has an heir.
 impl fmt::Display for Roster {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Roster {

@@ -5,7 +5,7 @@
 //! ```text
 //!   #DATA:4711@<id>            a replica has kept the file, and had applied the history <id> up to 4711
 //!   #DATA:primary:4711@<id>    a primary that had lost nothing has kept it, and had written that far
-//!   #DATA:primary              the same without a position, from an earlier build
+//!   #DATA:primary              the same without a position; only read, from stored files
 //!   #DATA:4711                 as the label before, with this offset
 //!   #DATA:snapshot:4711@<id>   it has only a snapshot that ends there, which may be older than the data of the replicas
 //!   #DATA:-                    nothing is known

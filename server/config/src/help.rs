@@ -94,10 +94,14 @@ pub fn reference() -> String {
 }
 
 fn about(row: &Parameter) -> String {
-    match row.marks.has(Marks::DARTER) {
-        true => format!("{} Specific to Darter.", row.about.trim()),
-        false => row.about.trim().to_owned(),
-    }
+    let origin = if row.marks.has(Marks::DARTER) {
+        " Specific to Darter."
+    } else if row.marks.has(Marks::OWN) {
+        " Redis 7.2 lacks it."
+    } else {
+        ""
+    };
+    format!("{}{origin}", row.about.trim())
 }
 
 fn heading(topic: &str) -> String {

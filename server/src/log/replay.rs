@@ -240,7 +240,7 @@ fn replay_failed(context: &mut CoreContext, name: &str, error: &[u8]) {
         tracing::warn!("The process ends, as propagation-error-behavior says");
         std::process::exit(1);
     }
-    // `json-source darter` reads a file exactly as earlier releases did.
+    // `json-source darter` lets a stored file load although a JSON write in it fails.
     let is_exact = context.settings.replication.json_source != JsonSource::Darter;
     if let Some(refusal) = Refusal::after(name, error, is_exact) {
         context.process.storage.append_only.replay.fail(refusal);

@@ -213,7 +213,7 @@ fn has_id(origin: &Origin, id: &str) -> bool {
 
 /// The name of the source of one of `all` backups in a directory.
 ///
-/// Earlier releases recorded no name. Such a backup belongs to the only source that has had its replication ID, or that is named after
+/// A stored backup may have no name. Then it belongs to the only source that has had its replication ID, or that is named after
 /// a place with its address. Otherwise its address is the name of its source.
 pub(super) fn source_name<'b>(origin: &'b Origin, all: &'b [Backup]) -> &'b str {
     if let Some(name) = &origin.source_name {

@@ -83,7 +83,7 @@ pub(super) fn remove_older(
             }
             continue;
         }
-        // Earlier releases recorded no number. A backup that can't be read now may still be the only one with data.
+        // A stored backup may lack the number. A backup that can't be read now may still be the only one with data.
         let counted = || count_keys(disk, path, &inventory.files, &mut ProgressLine::new());
         let keys = origin.keys.unwrap_or_else(|| counted().unwrap_or(1));
         if let Some(why) = best.shortcoming(inventory, keys) {

@@ -333,7 +333,7 @@ fn own_writes_are_logged_with_the_same_meaning_for_all_sources() {
     }
 }
 
-/// Earlier releases and other modules lack the option.
+/// Other modules lack the option.
 #[test]
 #[ignore = "starts processes"]
 fn the_format_of_a_reply_is_not_logged() {

@@ -28,7 +28,7 @@ use engine::shard::DbIndex;
 
 /// First word of the file. Its last character is the version of the format.
 pub(super) const MAGIC: u64 = u64::from_le_bytes(*b"DARTERJ1");
-/// Stands for the time of a gap in journals of commit 5ccc01b, which did not store that time.
+/// Stands for the time of a gap in stored journals that lack that time.
 pub(super) const GAP_WITHOUT_TIME: u64 = 1;
 /// Size of a segment in bytes.
 pub(super) const SEGMENT: usize = 64 << 10;

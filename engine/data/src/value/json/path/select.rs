@@ -51,8 +51,8 @@ impl Budget {
         Ok(())
     }
 
-    /// Takes steps unless the write is recorded. Earlier releases did not count this work, and
-    /// their AOFs must still load.
+    /// Takes steps unless the write is recorded. An AOF may hold a write that was accepted
+    /// without this limit, and has to load.
     pub fn charge_client(&mut self, steps: usize) -> Result<(), TooCostly> {
         self.spend(if self.is_recorded { 0 } else { steps })
     }
