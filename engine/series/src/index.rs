@@ -10,12 +10,11 @@ use std::sync::Arc;
 use crate::Name;
 use crate::directory::{Directory, Registration};
 use crate::filter::{Check, Filter, hash};
-use crate::label_bloom::LabelBloom;
 use crate::settings::Settings;
 
 /// About the nanoseconds of a lookup.
 const SEEK_WORK: usize = 200;
-/// The Bloom filter alone is asked for conditions with at most this many values, before a search begins.
+/// Conditions with at most this many values are looked up before a search begins, as most partitions lack a rare label.
 const FEW_VALUES: usize = 8;
 /// Bytes of a posting, a member and a registration, with their shares of tree nodes and of the Bloom filter.
 const POSTING_BYTES: usize = 48;
@@ -79,7 +78,6 @@ pub struct Search {
 pub struct Index {
     members: BTreeMap<Name, Member>,
     postings: BTreeMap<Posting, Arc<Settings>>,
-    bloom: LabelBloom,
     next_id: u64,
     bytes: usize,
 }
@@ -111,8 +109,6 @@ impl Index {
             };
             for posting in member.postings() {
                 self.postings.insert(posting, settings.clone());
-                self.bloom.insert(posting.label);
-                self.refresh_bloom();
             }
             self.bytes += member.bytes();
             self.members.insert(settings.key.clone(), member);
@@ -132,25 +128,6 @@ impl Index {
             self.bytes -= member.bytes();
             for posting in member.postings() {
                 self.postings.remove(&posting);
-                self.refresh_bloom();
-            }
-        }
-    }
-
-    fn refresh_bloom(&mut self) {
-        let Some(labels) = self.bloom.note_change(self.postings.len()) else {
-            return;
-        };
-        let from = |label, id| self.postings.range(Posting { label, id }..);
-        let mut postings = from(*labels.start(), 0);
-        let mut previous = None;
-        while let Some((&Posting { label, .. }, _)) = postings.next()
-            && labels.contains(&label)
-        {
-            self.bloom.insert(label);
-            // All series may have this label.
-            if previous.replace(label) == Some(label) {
-                postings = from(label, u64::MAX);
             }
         }
     }
@@ -184,7 +161,7 @@ impl Index {
     #[inline]
     pub fn begin_search(&self, filter: &Filter) -> Option<Box<Search>> {
         let may_hold = |labels: &Vec<u64>| {
-            labels.len() > FEW_VALUES || labels.iter().any(|label| self.bloom.may_have(*label))
+            labels.len() > FEW_VALUES || labels.iter().any(|label| self.seek(*label, 0).is_some())
         };
         filter.wanted.iter().all(may_hold).then(|| {
             Box::new(Search {
@@ -229,17 +206,13 @@ impl Index {
     /// Looks up one label of a condition. Returns the work, or None if no series meets the condition.
     fn fill_list(&self, labels: &[u64], search: &mut Search) -> Option<usize> {
         let label = *labels.get(search.looked_up)?;
-        let mut work = SEEK_WORK / 10;
-        if self.bloom.may_have(label) {
-            search.new_list.extend(self.seek(label, 0));
-            work = SEEK_WORK;
-        }
+        search.new_list.extend(self.seek(label, 0));
         search.looked_up += 1;
         if search.looked_up == labels.len() && !search.new_list.is_empty() {
             search.lists.push(std::mem::take(&mut search.new_list));
             search.looked_up = 0;
         }
-        Some(work)
+        Some(SEEK_WORK)
     }
 
     /// Moves one list on, or takes the series that all lists have next as the candidate. Returns the work, or None if a list has ended.

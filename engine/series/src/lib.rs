@@ -19,7 +19,6 @@ pub mod directory;
 pub mod filter;
 pub mod group;
 pub mod index;
-mod label_bloom;
 mod neighbour;
 pub mod options;
 pub mod range;

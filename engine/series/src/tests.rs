@@ -150,7 +150,7 @@ fn a_long_run_of_nan_is_passed_in_steps() {
 }
 
 #[test]
-fn a_search_begins_for_each_label_of_an_index_and_for_few_others() {
+fn a_search_begins_for_each_label_of_an_index_and_for_no_other() {
     let mut index = Index::default();
     let directory = Arc::default();
     for present in [0..3000, 2900..3000, 2000..5000, 7..8, 0..0] {
@@ -176,7 +176,7 @@ fn a_search_begins_for_each_label_of_an_index_and_for_few_others() {
         };
         assert!(present.clone().all(|number| begins(&number)));
         let in_vain = (0..5000).filter(begins).count() - present.len();
-        assert!(in_vain < 250, "{in_vain} for {present:?}");
+        assert_eq!(in_vain, 0, "{present:?}");
     }
 }
 

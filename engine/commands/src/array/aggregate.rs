@@ -203,40 +203,22 @@ impl Visitor for Aggregation {
         _: &mut ReplyWriter<'_>,
     ) -> Result<Visited, CommandError> {
         budget.spend(match &mut self.operation {
-            Operation::Sum { sum, is_nan } => {
-                reduce(sum, elements, i64::checked_add, &mut |sum, number| {
-                    let next = sum.map_or(Some(number), |sum| sum.plus(number));
-                    *is_nan |= next.is_none();
-                    next
-                })
-            }
-            Operation::Extreme { wanted, best } => reduce(
-                best,
-                elements,
-                |best, number| {
-                    Some(if number.cmp(&best) == *wanted {
-                        number
-                    } else {
-                        best
-                    })
-                },
-                &mut |best, number| {
-                    best.is_none_or(|best| number.compare(best) == *wanted)
-                        .then_some(number)
-                },
-            ),
-            Operation::Bitwise { join, bits } => reduce(
-                bits,
-                elements,
-                |bits, number| Some(join(bits, number)),
-                &mut |bits, number| {
-                    let number = number.truncated()?;
-                    Some(Number::Integer(
-                        bits.and_then(Number::truncated)
-                            .map_or(number, |bits| join(bits, number)),
-                    ))
-                },
-            ),
+            Operation::Sum { sum, is_nan } => reduce(sum, elements, |sum, number| {
+                let next = sum.map_or(Some(number), |sum| sum.plus(number));
+                *is_nan |= next.is_none();
+                next
+            }),
+            Operation::Extreme { wanted, best } => reduce(best, elements, |best, number| {
+                best.is_none_or(|best| number.compare(best) == *wanted)
+                    .then_some(number)
+            }),
+            Operation::Bitwise { join, bits } => reduce(bits, elements, |bits, number| {
+                let number = number.truncated()?;
+                let bits = bits.and_then(Number::truncated);
+                Some(Number::Integer(
+                    bits.map_or(number, |bits| join(bits, number)),
+                ))
+            }),
             Operation::Match { value, count } => {
                 let wanted = Wanted::new(value);
                 let mut work = 0;
@@ -273,47 +255,22 @@ impl Visitor for Aggregation {
     }
 }
 
-/// Combines the result so far with a number. Returns None to keep the result unchanged.
-type Join<'a> = &'a mut dyn FnMut(Option<Number>, Number) -> Option<Number>;
-
-/// Joins all numbers into a result, which stays in a register as long as `join_integers` applies. Returns its work.
+/// Joins each number into the result, which stays if `join` returns None. Returns its work.
 fn reduce(
     result: &mut Option<Number>,
     elements: Elements<'_>,
-    join_integers: impl Fn(i64, i64) -> Option<i64>,
-    join: Join<'_>,
+    mut join: impl FnMut(Option<Number>, Number) -> Option<Number>,
 ) -> usize {
-    let mut integer = None;
-    let mut work = 0;
+    let (mut so_far, mut work) = (*result, 0);
     elements.visit(|element| {
-        if let (Some(so_far), Element::Int(number)) = (integer, element)
-            && let Some(joined) = join_integers(so_far, number)
-        {
-            integer = Some(joined);
-            work += ELEMENT_WORK;
-        } else {
-            integer = join_any(result, integer, element, join);
-            work += PARSING_WORK;
-        }
+        work += match (so_far, element) {
+            (Some(Number::Integer(_)), Element::Int(_)) => ELEMENT_WORK,
+            _ => PARSING_WORK,
+        };
+        so_far = Number::of(element)
+            .and_then(|number| join(so_far, number))
+            .or(so_far);
     });
-    *result = integer.map(Number::Integer).or(*result);
+    *result = so_far;
     work
-}
-
-/// Joins an element of any kind into the result, whose current value is `integer` if that is set. Returns the new result if that is an integer.
-#[inline(never)]
-fn join_any(
-    result: &mut Option<Number>,
-    integer: Option<i64>,
-    element: Element<'_>,
-    join: Join<'_>,
-) -> Option<i64> {
-    let so_far = integer.map(Number::Integer).or(*result);
-    *result = Number::of(element)
-        .and_then(|number| join(so_far, number))
-        .or(so_far);
-    match *result {
-        Some(Number::Integer(number)) => Some(number),
-        _ => None,
-    }
 }

@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 use crate::index::{Interval, Probe};
 use crate::schema::{Definition, Hint, LateSynonym};
 use crate::text::Pattern;
-pub(crate) use matcher::{END, Match, Matcher, MatcherState, UnusedNodes};
+pub(crate) use matcher::{END, Match, Matcher, MatcherState};
 pub(crate) use mentions::{MatchedTerms, Mentions};
 pub(crate) use parse::{Parser, Reading, circle, interval};
 pub(crate) use score::Ranking;

@@ -277,7 +277,6 @@ impl Pass {
             .as_ref()
             .and_then(|view| view.beginning());
         if former_view.is_some_and(|former| former.revision != beginning.revision) {
-            job.shared.discard_nodes(&mut self.position.matching);
             self.position.matching.renew();
         }
         let leg = job.round.leg;
@@ -304,7 +303,6 @@ impl Pass {
             return Ok(());
         }
         if self.missed.batch.is_none() {
-            self.job.shared.discard_nodes(&mut self.position.matching);
             self.position = Position::default();
             self.listing = TermListing::default();
         }
@@ -448,7 +446,6 @@ impl Pass {
 impl Drop for Pass {
     fn drop(&mut self) {
         self.job.shared.discard_rows(&mut self.pipeline);
-        self.job.shared.discard_nodes(&mut self.position.matching);
     }
 }
 

@@ -16,7 +16,6 @@ use super::read_view::{ReadView, ReadViews, copy_before_update};
 use super::scans::Scans;
 use super::totals::{Chore, Counts, Garbage, HiddenWrites, Totals};
 use crate::Budget;
-use crate::filter::{MatcherState, UnusedNodes};
 use crate::index::{Contents, KeyState, Scratch};
 use crate::pipeline::Pipeline;
 use crate::schema::Index;
@@ -223,13 +222,6 @@ impl SharedIndex {
             self.totals
                 .garbage
                 .push(Garbage::Rows(std::mem::take(pipeline)));
-        }
-    }
-
-    /// Takes the nodes of a matcher that no longer needs them, if they are too many to be freed at once.
-    pub(crate) fn discard_nodes(&self, state: &mut MatcherState) {
-        if let Some(nodes) = UnusedNodes::take_if_many(state) {
-            self.totals.garbage.push(Garbage::Nodes(nodes));
         }
     }
 

@@ -10,7 +10,6 @@ use parking_lot::Mutex;
 use super::feed::Member;
 use super::read_view::Copies;
 use super::{Access, Patience, SharedIndex};
-use crate::filter::UnusedNodes;
 use crate::index::{Contents, Sorted};
 use crate::pipeline::Pipeline;
 
@@ -42,7 +41,6 @@ pub(super) enum Garbage {
     Members(Sorted<Member>),
     Copies(Copies),
     Rows(Pipeline),
-    Nodes(UnusedNodes),
 }
 
 /// A queue whose length can be read without its lock.
@@ -215,7 +213,6 @@ impl Totals {
         let is_gone = match &mut garbage {
             Garbage::Contents(contents) => contents.release_some(count),
             Garbage::Members(members) => members.release_some(count),
-            Garbage::Nodes(nodes) => nodes.release_some(count),
             Garbage::Rows(pipeline) => pipeline.release_some(count),
             Garbage::Copies(copies) => copies.release_some(count),
         };

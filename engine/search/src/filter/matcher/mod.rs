@@ -17,7 +17,6 @@ mod leaves;
 mod node;
 mod phrase;
 mod terms;
-mod unused;
 
 use std::collections::VecDeque;
 
@@ -32,7 +31,6 @@ use crate::index::{Contents, Dictionary, Occurrence, TokenCursor};
 use crate::schema::Definition;
 use node::Node;
 use terms::{Readers, Window};
-pub(crate) use unused::UnusedNodes;
 
 /// An id above all documents.
 pub(crate) const END: u32 = u32::MAX;
