@@ -7,6 +7,7 @@
 mod array;
 mod bitmap;
 mod bloom;
+mod counts;
 #[cfg(test)]
 mod driver;
 mod element;

@@ -197,44 +197,7 @@ impl Acl {
     }
 
     /// Names without the `@`, in Redis's order.
-    pub fn names(self) -> impl Iterator<Item = &'static str> {
-        const NAMES: [&str; 31] = [
-            "keyspace",
-            "read",
-            "write",
-            "set",
-            "sortedset",
-            "list",
-            "hash",
-            "string",
-            "bitmap",
-            "hyperloglog",
-            "geo",
-            "stream",
-            "pubsub",
-            "admin",
-            "fast",
-            "slow",
-            "blocking",
-            "dangerous",
-            "connection",
-            "transaction",
-            "scripting",
-            "json",
-            "bloom",
-            "search",
-            "vectorset",
-            "cuckoo",
-            "cms",
-            "topk",
-            "tdigest",
-            "timeseries",
-            "array",
-        ];
-        NAMES
-            .into_iter()
-            .enumerate()
-            .filter(move |(bit, _)| self.bits() & (1 << bit) != 0)
-            .map(|(_, name)| name)
+    pub fn names(self) -> impl Iterator<Item = String> {
+        self.iter_names().map(|(name, _)| name.to_ascii_lowercase())
     }
 }

@@ -195,11 +195,7 @@ fn command_named(name: &[u8]) -> Option<CommandId> {
 
 /// Category with this name, in any case.
 pub fn category_named(name: &[u8]) -> Option<Acl> {
-    Acl::all().iter().find(|category| {
-        category
-            .names()
-            .any(|known| known.as_bytes().eq_ignore_ascii_case(name))
-    })
+    Acl::from_name(str::from_utf8(&name.to_ascii_uppercase()).ok()?)
 }
 
 /// Maps a subcommand that is hidden from clients to its container command; returns other commands unchanged.

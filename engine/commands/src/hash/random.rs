@@ -1,11 +1,11 @@
 //! HRANDFIELD: returns random fields.
 
+use crate::counts::RandomCount;
 use crate::element::reply_element;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route};
-use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::packed::element::Element;
 use engine::random::Random;
@@ -42,9 +42,6 @@ pub(super) const HRANDFIELD: Command = Command {
     ..super::get::HGET
 };
 
-const OUT_OF_RANGE: CommandError = CommandError::new(
-    "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
-);
 /// Single draws are used for hash tables with at least this many fields for each requested one. Below that, duplicates
 /// would be drawn too often, and a pass over all fields is faster.
 const FIELDS_PER_DRAW: usize = 3;
@@ -54,19 +51,19 @@ fn hrandfield(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let choice = Choice::parse(args)?;
+    let choice = RandomCount::parse(args, "withvalues")?;
     let now = context.due_by();
     let mut random = Random::new(context.random().next_u64());
     let hash = context.read_as::<Hash>(args.at(1))?;
     let hash = hash.map(|hash| (hash, hash.live_len(now)));
     match (hash, choice) {
-        (None, Choice::One) => reply.null(),
-        (None, Choice::Several { .. }) => reply.array(0),
-        (Some((hash, _)), Choice::One) => match hash.random(now, &mut random) {
+        (None, None) => reply.null(),
+        (None, Some(_)) => reply.array(0),
+        (Some((hash, _)), None) => match hash.random(now, &mut random) {
             Some((name, _)) => reply_element(reply, name),
             None => reply.null(),
         },
-        (Some((hash, len)), Choice::Several { count, with_values }) => {
+        (Some((hash, len)), Some(RandomCount { count, with_values })) => {
             let mut writer = FieldWriter {
                 reply,
                 with_values,
@@ -85,38 +82,6 @@ fn hrandfield(
 /// True if single draws are fast, as at least half of a table's fields have not expired.
 fn suits_draws(hash: &Hash, live_len: usize) -> bool {
     hash.is_table() && live_len >= hash.len() / 2
-}
-
-/// Number and form of the requested fields.
-#[derive(Clone, Copy)]
-enum Choice {
-    One,
-    /// A positive count returns that many distinct fields, or all. A negative count returns exactly that many fields and
-    /// may repeat them.
-    Several {
-        count: i64,
-        with_values: bool,
-    },
-}
-
-impl Choice {
-    fn parse(args: &Args<'_>) -> Result<Choice, CommandError> {
-        let Some(count) = args.get(2) else {
-            return Ok(Choice::One);
-        };
-        let count = integer(count)?;
-        if count == i64::MIN {
-            return Err(OUT_OF_RANGE);
-        }
-        let with_values = args.len() > 3;
-        if with_values && (args.len() > 4 || !args.is(3, "withvalues")) {
-            return Err(CommandError::SYNTAX);
-        }
-        if with_values && count.unsigned_abs() > i64::MAX as u64 / 2 {
-            return Err(CommandError::OUT_OF_RANGE);
-        }
-        Ok(Choice::Several { count, with_values })
-    }
 }
 
 /// The reply under construction.

@@ -7,6 +7,7 @@ use super::direction::{ENDS, end, popping};
 use super::pieces;
 use super::pop::{finish_pop, reply_front};
 use super::transfer::Outcome;
+use crate::counts::MultiPop;
 use engine::command::args::Args;
 use engine::command::common_arguments::COUNT;
 use engine::command::error::CommandError;
@@ -20,7 +21,6 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::context::ShardContext;
 use engine::value::collection::{Collection, Variant};
 use engine::value::list::{End, List};
-use engine::value::string::parse_int;
 
 pub(super) const LMPOP: Command = Command {
     head: Head::write("lmpop", Needs::List(pieces::pop_many::<1>), Route::ByKey)
@@ -59,44 +59,13 @@ pub(super) const LMPOP: Command = Command {
     ..super::remove::LREM
 };
 
-const NO_KEYS: CommandError = CommandError::new("ERR numkeys should be greater than 0");
-pub(super) const NO_COUNT: CommandError = CommandError::new("ERR count should be greater than 0");
-
 /// Arguments of LMPOP and BLMPOP from `numkeys` on.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct PopMany {
-    /// Index of the first key.
-    first_key: usize,
-    pub(super) end: End,
-    pub(super) count: usize,
-}
+pub(crate) type PopMany = MultiPop<End>;
 
 impl PopMany {
     /// Parses `numkeys key .. LEFT|RIGHT [COUNT n]`, with `numkeys` at index `at`.
     pub(crate) fn parse(args: &Args<'_>, at: usize) -> Result<PopMany, CommandError> {
-        let positive = |word: &[u8]| {
-            let number = parse_int(word).filter(|number| *number > 0)?;
-            usize::try_from(number).ok()
-        };
-        let keys = positive(args.at(at)).ok_or(NO_KEYS)?;
-        let place = keys.checked_add(at + 1);
-        let place = place.filter(|place| *place < args.len());
-        let place = place.ok_or(CommandError::SYNTAX)?;
-        let end = end(args.at(place))?;
-        let count = match args.len() - place {
-            1 => 1,
-            3 if args.is(place + 1, "COUNT") => positive(args.at(place + 2)).ok_or(NO_COUNT)?,
-            len if len > 3 && args.is(place + 1, "COUNT") => {
-                positive(args.at(place + 2)).ok_or(NO_COUNT)?;
-                return Err(CommandError::SYNTAX);
-            }
-            _ => return Err(CommandError::SYNTAX),
-        };
-        Ok(PopMany {
-            first_key: at + 1,
-            end,
-            count,
-        })
+        MultiPop::parse_with(args, at, |at| end(args.at(at)))
     }
 }
 

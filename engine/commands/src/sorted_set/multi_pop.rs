@@ -12,7 +12,6 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, S
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
-use engine::value::string::parse_int;
 
 /// Index of `numkeys`.
 const COUNT_AT: usize = 1;
@@ -51,39 +50,12 @@ pub(super) const ZMPOP: Command = Command {
 };
 
 /// Arguments of ZMPOP and BZMPOP from `numkeys` on.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct MultiPop {
-    /// End from which members are popped.
-    pub(crate) end: End,
-    /// Maximum number of members.
-    pub(crate) count: usize,
-}
+pub(crate) type MultiPop = crate::counts::MultiPop<End>;
 
 impl MultiPop {
-    /// Parses the arguments from `numkeys`, at index `at`. Reports errors in the same order as Redis.
+    /// Parses `numkeys key .. MIN|MAX [COUNT n]`, with `numkeys` at index `at`.
     pub(crate) fn parse(args: &Args<'_>, at: usize) -> Result<MultiPop, CommandError> {
-        let positive = |word, error| {
-            let number = parse_int(word).and_then(|number| usize::try_from(number).ok());
-            number.filter(|number| *number > 0).ok_or(error)
-        };
-        let keys = positive(
-            args.at(at),
-            CommandError::new("ERR numkeys should be greater than 0"),
-        )?;
-        let end_at = keys.saturating_add(at + 1);
-        let end = End::parse(args, end_at)?;
-        let count = match args.len() - end_at - 1 {
-            0 => 1,
-            2.. if args.is(end_at + 1, "count") => positive(
-                args.at(end_at + 2),
-                CommandError::new("ERR count should be greater than 0"),
-            )?,
-            _ => return Err(CommandError::SYNTAX),
-        };
-        if args.len() > end_at + 3 {
-            return Err(CommandError::SYNTAX);
-        }
-        Ok(MultiPop { end, count })
+        MultiPop::parse_with(args, at, |at| End::parse(args, at))
     }
 }
 

@@ -1,24 +1,20 @@
 //! ZRANDMEMBER.
 
 use super::reply::write_members;
+use crate::counts::RandomCount;
 use crate::element::reply_element;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route};
-use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::packed::element::Element;
 use engine::random::Random;
-use engine::resp::reply::{Protocol, ReplyWriter};
+use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::value::collection::Collection;
 use engine::value::sorted_set::SortedSet;
 use std::collections::HashSet;
-
-const COUNT_OUT_OF_RANGE: CommandError = CommandError::new(
-    "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
-);
 
 pub(super) const ZRANDMEMBER: Command = Command {
     head: Head::read("zrandmember", Needs::Value, Route::ByKey),
@@ -46,40 +42,12 @@ pub(super) const ZRANDMEMBER: Command = Command {
     ..super::score::ZSCORE
 };
 
-/// Number and form of the requested members.
-struct Choice {
-    /// Negative if members may repeat.
-    count: i64,
-    with_scores: bool,
-}
-
-impl Choice {
-    /// Parses the arguments. `None` if a single member is requested.
-    fn parse(args: &Args<'_>) -> Result<Option<Choice>, CommandError> {
-        if args.len() == 2 {
-            return Ok(None);
-        }
-        let count = integer(args.at(2))?;
-        if count == i64::MIN {
-            return Err(COUNT_OUT_OF_RANGE);
-        }
-        let with_scores = args.len() == 4 && args.is(3, "withscores");
-        if args.len() > 3 && !with_scores {
-            return Err(CommandError::SYNTAX);
-        }
-        if with_scores && count.unsigned_abs() > i64::MAX as u64 / 2 {
-            return Err(CommandError::OUT_OF_RANGE);
-        }
-        Ok(Some(Choice { count, with_scores }))
-    }
-}
-
 fn zrandmember(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let choice = Choice::parse(args)?;
+    let choice = RandomCount::parse(args, "withscores")?;
     // `set` borrows the context, so the draws use a separate generator, seeded from the shard's.
     let mut random = Random::new(context.random().next_u64());
     let set = context.read_as::<SortedSet>(args.at(1))?;
@@ -91,7 +59,12 @@ fn zrandmember(
             reply_element(reply, member);
         }
         (Some(set), Some(choice)) if choice.count < 0 => {
-            write_repeated(set, &choice, &mut random, reply);
+            let draws = 0..choice.count.unsigned_abs() as usize;
+            write_members(
+                reply,
+                draws.map(|_| any_of(set, &mut random)),
+                choice.with_values,
+            );
         }
         (Some(set), Some(choice)) => write_distinct(set, &choice, &mut random, reply),
     }
@@ -103,47 +76,22 @@ fn any_of<'s>(set: &'s SortedSet, random: &mut Random) -> (Element<'s>, f64) {
     set.select(rank).expect("a rank below the length")
 }
 
-fn write_repeated(
-    set: &SortedSet,
-    choice: &Choice,
-    random: &mut Random,
-    reply: &mut ReplyWriter<'_>,
-) {
-    let count = choice.count.unsigned_abs() as usize;
-    let nested = choice.with_scores && reply.protocol() == Protocol::Resp3;
-    let is_flat = choice.with_scores && !nested;
-    reply.array(count * if is_flat { 2 } else { 1 });
-    for _ in 0..count {
-        if reply.is_full() {
-            return;
-        }
-        let (member, score) = any_of(set, random);
-        if nested {
-            reply.array(2);
-        }
-        reply_element(reply, member);
-        if choice.with_scores {
-            reply.double(score);
-        }
-    }
-}
-
 fn write_distinct(
     set: &SortedSet,
-    choice: &Choice,
+    choice: &RandomCount,
     random: &mut Random,
     reply: &mut ReplyWriter<'_>,
 ) {
     let count = usize::try_from(choice.count).unwrap_or(usize::MAX);
     if count >= set.len() {
-        return write_members(reply, set.iter(), choice.with_scores);
+        return write_members(reply, set.iter(), choice.with_values);
     }
     let chosen = if set.is_indexed() && count < set.len() / 3 {
         by_rank(set, count, random)
     } else {
         by_walk(set, count, random)
     };
-    write_members(reply, chosen.into_iter(), choice.with_scores);
+    write_members(reply, chosen.into_iter(), choice.with_values);
 }
 
 /// For a small part of a large set: draws ranks until `count` distinct ones are found.

@@ -14,6 +14,10 @@ pub(super) fn write_members<'a>(
     let flat_pairs = with_scores && !nested;
     reply.array(members.len() * if flat_pairs { 2 } else { 1 });
     for (member, score) in members {
+        // ZRANDMEMBER can ask for more members than any memory holds.
+        if reply.is_full() {
+            return;
+        }
         if nested {
             reply.array(2);
         }

@@ -30,7 +30,7 @@ pub const CAT: Command = row(
 
 fn cat(args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let names: Vec<String> = match args.len() {
-        2 => Acl::all().names().map(str::to_owned).collect(),
+        2 => Acl::all().names().collect(),
         3 => commands_of(args.at(2))?,
         _ => return Err(CommandError::subcommand_syntax("ACL", args.at(1))),
     };
