@@ -1,7 +1,7 @@
 //! The limit of open files. Each client needs a file descriptor, and so do cores, sockets and files.
 
 use config::Settings;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit};
 use std::io;
 
 /// Descriptors reserved for files, replicas, pipes and libraries.
@@ -148,29 +148,12 @@ pub fn prepare(settings: &mut Settings, cores: u16) -> Result<(), String> {
 /// # Errors
 /// The resulting limit, which is lower than `needed`, and the reason.
 fn raise(needed: u64) -> Result<(), (u64, io::Error)> {
-    let limit = getrlimit(Resource::Nofile);
-    let Some(before) = limit.current.filter(|current| *current < needed) else {
-        return Ok(());
-    };
-    // Only privileged processes may raise the hard limit.
-    let higher = limit.maximum.map(|most| most.max(needed));
-    let attempt = |current, maximum| {
-        let limit = Rlimit {
-            current: Some(current),
-            maximum,
-        };
-        setrlimit(Resource::Nofile, limit)
-    };
-    let Err(error) = attempt(needed, higher) else {
+    let before = getrlimit(Resource::Nofile).current;
+    runtime::resource_limit::raise(Resource::Nofile, needed)?;
+    if let Some(before) = before.filter(|before| *before < needed) {
         tracing::info!(
             "Increased maximum number of open files to {needed} (it was originally set to {before})."
         );
-        return Ok(());
-    };
-    let most = limit.maximum.map_or(needed, |most| most.min(needed));
-    match attempt(most, limit.maximum) {
-        Ok(()) if most >= needed => Ok(()),
-        Ok(()) => Err((most, error.into())),
-        Err(_) => Err((before, error.into())),
     }
+    Ok(())
 }

@@ -6,9 +6,10 @@
 //!
 //! Invariant: the handler only accesses atomics and calls write(2), unlink(2) and _exit(2), which are safe in signal handlers.
 
+use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
 use std::ffi::CString;
 use std::io;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 
@@ -59,7 +60,7 @@ impl ShutdownSignals {
         let event = match EVENT.get() {
             Some(event) => event,
             None => {
-                let fresh = new_event()?;
+                let fresh = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
                 EVENT.get_or_init(|| fresh)
             }
         };
@@ -100,16 +101,10 @@ impl ShutdownSignals {
 
     /// Waits for a signal. None if the request was cancelled meanwhile.
     pub fn wait(&self) -> Option<Signal> {
-        use rustix::event::{PollFd, PollFlags, poll};
         // An interrupted wait is handled like any other.
         let _ = poll(&mut [PollFd::new(self, PollFlags::IN)], None);
         // If there is nothing to read, no signal is pending either.
         let _ = rustix::io::read(self, &mut [0u8; 8]);
-        self.pending()
-    }
-
-    /// The pending request.
-    pub fn pending(&self) -> Option<Signal> {
         pending()
     }
 }
@@ -133,15 +128,6 @@ pub fn forget() -> bool {
 impl AsFd for ShutdownSignals {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.event.as_fd()
-    }
-}
-
-fn new_event() -> io::Result<OwnedFd> {
-    // SAFETY: takes two numbers. A result other than -1 is a new descriptor without another owner.
-    match unsafe { libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK) } {
-        -1 => Err(io::Error::last_os_error()),
-        // SAFETY: as above.
-        descriptor => Ok(unsafe { OwnedFd::from_raw_fd(descriptor) }),
     }
 }
 
@@ -191,14 +177,14 @@ mod tests {
     #[test]
     fn a_signal_is_pending_and_wakes_until_it_is_cleared() {
         let signals = ShutdownSignals::install().expect("eventfd is available");
-        assert_eq!(signals.pending(), None);
+        assert_eq!(pending(), None);
         for (number, signal) in [
             (libc::SIGTERM, Signal::Terminate),
             (libc::SIGINT, Signal::Interrupt),
         ] {
             // SAFETY: raising a signal accesses no memory; both have handlers since `install`.
             unsafe { libc::raise(number) };
-            assert_eq!(signals.pending(), Some(signal));
+            assert_eq!(pending(), Some(signal));
             let mut count = [0u8; 8];
             // SAFETY: the buffer has the eight bytes that an eventfd needs.
             let read = unsafe {
@@ -210,13 +196,13 @@ mod tests {
             };
             assert_eq!((read, u64::from_ne_bytes(count)), (8, 1));
             forget();
-            assert_eq!(signals.pending(), None);
+            assert_eq!(pending(), None);
         }
         for ignored in [libc::SIGHUP, libc::SIGPIPE] {
             // SAFETY: as above; both are ignored.
             unsafe { libc::raise(ignored) };
         }
-        assert_eq!(signals.pending(), None);
+        assert_eq!(pending(), None);
     }
 
     #[test]

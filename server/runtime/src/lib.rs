@@ -60,6 +60,7 @@ pub mod processors;
 pub mod random;
 pub mod read_mostly;
 pub mod residency;
+pub mod resource_limit;
 pub mod run_delay;
 #[cfg(feature = "simulation")]
 pub mod simulation;

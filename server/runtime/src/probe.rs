@@ -3,7 +3,7 @@
 use super::event_loop::CoreError;
 use super::net::{Net, NetConfig};
 use super::processors::is_filtered;
-use rustix::process::{Resource, Rlimit};
+use rustix::process::Resource;
 use rustix::thread::CapabilitySet;
 use std::time::Duration;
 
@@ -158,42 +158,15 @@ fn find_room(cores: usize, entries: u32) -> Result<u32, StartError> {
     let is_charged = !may_lock_without_limit();
     // The limit applies to the user: half of it is left to another server, such as the one that this one replaces.
     let full = 2 * LOCKED_PER_CORE * if is_charged { cores as u64 } else { 1 };
-    let limit = raise_memlock(full);
+    // A lower limit may still suffice for short rings.
+    let _ = crate::resource_limit::raise(Resource::Memlock, full);
+    let limit = rustix::process::getrlimit(Resource::Memlock).current;
     let needed = least_locked_by(cores);
     match (covers(limit, full), is_charged && !covers(limit, needed)) {
         (true, _) => Ok(entries),
         (false, false) => Ok(entries.min(SHORT_RING)),
         (false, true) => Err(StartError::Memlock { limit, needed }),
     }
-}
-
-/// Raises the limit of locked memory to `needed` bytes, or as far as allowed. Returns the resulting limit.
-fn raise_memlock(needed: u64) -> Option<u64> {
-    let limit = rustix::process::getrlimit(Resource::Memlock);
-    if covers(limit.current, needed) {
-        return limit.current;
-    }
-    let current = if covers(limit.maximum, needed) {
-        Some(needed)
-    } else {
-        limit.maximum
-    };
-    let raised = [
-        Rlimit {
-            current: Some(needed),
-            maximum: limit.maximum.map(|most| most.max(needed)),
-        },
-        Rlimit {
-            current,
-            maximum: limit.maximum,
-        },
-    ];
-    for attempt in raised {
-        if rustix::process::setrlimit(Resource::Memlock, attempt).is_ok() {
-            break;
-        }
-    }
-    rustix::process::getrlimit(Resource::Memlock).current
 }
 
 fn covers(limit: Option<u64>, needed: u64) -> bool {

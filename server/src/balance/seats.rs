@@ -98,21 +98,6 @@ impl Seats {
         (is_ahead && own > self.mean(serving, seat.pace)).then_some(emptiest)
     }
 
-    /// For a client that moves anyway: a core on the `processor` that handles its packets, unless that has its share already.
-    /// The cores are pinned to the processors of `pinned` in turn.
-    pub(crate) fn core_on(
-        &self,
-        processor: usize,
-        pinned: &[usize],
-        serving: &Range<u16>,
-        pace: Pace,
-    ) -> Option<ShardId> {
-        let share = self.mean(serving, pace).max(1);
-        let is_there = |core: &ShardId| pinned[core.index() % pinned.len()] == processor;
-        let mut cores = serving.clone().map(ShardId).filter(is_there);
-        cores.find(|core| self.count(*core, pace) < share)
-    }
-
     /// Clients for each serving core, rounded down. Those of the other cores are about to come.
     fn mean(&self, serving: &Range<u16>, pace: Pace) -> u32 {
         let cores = ShardId::first(self.0.len() as u16);
@@ -153,11 +138,8 @@ impl Seats {
 mod tests {
     use super::*;
 
-    const PINNED: [usize; 6] = [0, 2, 4, 6, 8, 10];
-
-    /// Deals 40 busy clients of core 0 to the cores 2 to 5, and checks that each gets ten. The clients' packets arrive on the
-    /// processors of `queues` in turn. Returns the number of clients whose core runs on that processor.
-    fn near_their_packets(queues: &[usize]) -> usize {
+    #[test]
+    fn the_busy_clients_of_a_core_are_spread_evenly() {
         let seats = Seats::new(6);
         let serving = 2..6;
         let first = Seat {
@@ -165,26 +147,13 @@ mod tests {
             pace: Pace::Busy,
         };
         (0..40).for_each(|_| seats.change(&mut None, Some(first)));
-        let mut near = 0;
-        for &processor in queues.iter().cycle().take(40) {
-            let preferred = seats.core_on(processor, &PINNED, &serving, first.pace);
-            let core = preferred.or(seats.better_core(&serving, first)).unwrap();
+        for _ in 0..40 {
+            let core = seats.better_core(&serving, first).unwrap();
             seats.change(&mut Some(first), Some(Seat { core, ..first }));
-            if PINNED[core.index()] == processor {
-                near += 1;
-            }
         }
         for core in serving {
-            assert_eq!(seats.count(ShardId(core), Pace::Busy), 10, "{queues:?}");
+            assert_eq!(seats.count(ShardId(core), Pace::Busy), 10);
         }
-        near
-    }
-
-    #[test]
-    fn clients_go_to_the_processors_of_their_packets_while_the_spread_stays_even() {
-        assert_eq!(near_their_packets(&[10, 10, 4, 8, 6, 4, 6, 8]), 40);
-        assert_eq!(near_their_packets(&[8]), 10);
-        assert_eq!(near_their_packets(&[0, 1, 2, 3]), 0);
     }
 
     #[test]

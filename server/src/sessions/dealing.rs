@@ -11,7 +11,6 @@ use crate::core::ServerCore;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use runtime::net::ConnId;
-use runtime::net::socket::incoming_processor;
 use std::time::Duration;
 
 /// Recent transfers from which a client is busy: about 25 requests a second. It stays so while it has any.
@@ -261,27 +260,12 @@ impl ServerCore {
         };
         let seats = &self.context.process.balance.seats;
         match seats.better_core(&self.balance.layout.serving, seat) {
-            Some(emptiest) => {
-                let near = self.core_near_packets(connection, seat);
-                self.send_to(connection, near.unwrap_or(emptiest), most_moving)
-            }
+            Some(emptiest) => self.send_to(connection, emptiest, most_moving),
             None => {
                 self.sessions.dealing.reviews_ahead[seat.pace as usize] = 0;
                 Dealt::Stays
             }
         }
-    }
-
-    /// With `server_cpulist`: another core with room, whose processor has the client's packets in its cache.
-    fn core_near_packets(&self, connection: &Connection, seat: Seat) -> Option<ShardId> {
-        let pinned = self.context.settings.threads.server_cpulist.processors();
-        if pinned.is_empty() {
-            return None;
-        }
-        let processor = incoming_processor(connection.socket.descriptor)?;
-        let seats = &self.context.process.balance.seats;
-        let near = seats.core_on(processor, pinned, &self.balance.layout.serving, seat.pace);
-        near.filter(|core| *core != seat.core)
     }
 
     fn send_to(&mut self, connection: &mut Connection, to: ShardId, most_moving: u32) -> Dealt {

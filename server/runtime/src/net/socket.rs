@@ -49,13 +49,21 @@ fn listen_tcp(
     Ok(socket)
 }
 
-fn bind_tcp(addr: SocketAddr, shared: bool) -> std::io::Result<OwnedFd> {
-    let family = if addr.is_ipv4() {
-        AddressFamily::INET
-    } else {
-        AddressFamily::INET6
+fn tcp_socket(address: SocketAddr, flags: SocketFlags) -> rustix::io::Result<OwnedFd> {
+    let family = match address {
+        SocketAddr::V4(_) => AddressFamily::INET,
+        SocketAddr::V6(_) => AddressFamily::INET6,
     };
-    let socket = rustix::net::socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+    rustix::net::socket_with(
+        family,
+        SocketType::STREAM,
+        flags | SocketFlags::CLOEXEC,
+        None,
+    )
+}
+
+fn bind_tcp(addr: SocketAddr, shared: bool) -> std::io::Result<OwnedFd> {
+    let socket = tcp_socket(addr, SocketFlags::empty())?;
     sockopt::set_socket_reuseaddr(&socket, true)?;
     if addr.is_ipv6() {
         sockopt::set_ipv6_v6only(&socket, true)?;
@@ -72,12 +80,7 @@ fn bind_tcp(addr: SocketAddr, shared: bool) -> std::io::Result<OwnedFd> {
 /// # Errors
 /// No network leads to the address, or this machine does not have `source`.
 pub fn connect_tcp(to: SocketAddr, source: Option<IpAddr>) -> std::io::Result<OwnedFd> {
-    let family = match to {
-        SocketAddr::V4(_) => AddressFamily::INET,
-        SocketAddr::V6(_) => AddressFamily::INET6,
-    };
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
+    let socket = tcp_socket(to, SocketFlags::NONBLOCK)?;
     simulated!(|machine| {
         crate::simulation::dial(&machine, socket.as_raw_fd(), to);
         Ok(socket)
@@ -131,29 +134,16 @@ pub fn set_keepalive(fd: impl AsFd, idle: Option<Duration>) -> std::io::Result<(
     Ok(())
 }
 
-/// The processor that has handled the last packet of a TCP socket, if the kernel knows it.
-pub fn incoming_processor(descriptor: i32) -> Option<usize> {
-    let mut processor: libc::c_int = -1;
-    let mut size = size_of_val(&processor) as libc::socklen_t;
-    // SAFETY: the kernel writes at most `size` bytes, and both variables outlive the call. A wrong descriptor is only an error.
-    unsafe {
-        libc::getsockopt(
-            descriptor,
-            libc::SOL_SOCKET,
-            libc::SO_INCOMING_CPU,
-            (&raw mut processor).cast(),
-            &raw mut size,
-        )
-    };
-    processor.try_into().ok()
-}
-
 /// True if the peer's close or reset has reached a socket, even behind input that is not read yet. Any thread may ask.
 pub fn has_hung_up(descriptor: i32) -> bool {
     simulated!(|machine| super::simulated::has_hung_up(&machine, descriptor));
+    has_event(descriptor, libc::POLLRDHUP)
+}
+
+fn has_event(descriptor: i32, events: i16) -> bool {
     let mut socket = libc::pollfd {
         fd: descriptor,
-        events: libc::POLLRDHUP,
+        events,
         revents: 0,
     };
     // SAFETY: the kernel writes only to the one entry, which outlives the call. A closed descriptor is only an event.
@@ -200,21 +190,26 @@ pub(super) fn discard_input(fd: &OwnedFd) {
 
 /// Approximate number of bytes that the socket would take now. None if the kernel does not say.
 pub(super) fn room_to_send(fd: &OwnedFd) -> Option<usize> {
-    const SO_MEMINFO: i32 = 55;
-    let mut counts = [0_u32; 6];
-    let mut size = size_of_val(&counts) as libc::socklen_t;
+    let figures = memory_figures(fd.as_raw_fd())?;
+    let limit = figures[libc::SK_MEMINFO_SNDBUF as usize];
+    Some(limit.saturating_sub(figures[libc::SK_MEMINFO_WMEM_QUEUED as usize]) as usize)
+}
+
+/// The kernel's figures about a socket's memory, indexed by the constants `SK_MEMINFO_*`.
+fn memory_figures(descriptor: i32) -> Option<[u32; libc::SK_MEMINFO_DROPS as usize + 1]> {
+    let mut figures = [0_u32; _];
+    let mut size = size_of_val(&figures) as libc::socklen_t;
     // SAFETY: the kernel writes at most `size` bytes, and both variables outlive the call.
     let status = unsafe {
         libc::getsockopt(
-            fd.as_raw_fd(),
+            descriptor,
             libc::SOL_SOCKET,
-            SO_MEMINFO,
-            counts.as_mut_ptr().cast(),
+            libc::SO_MEMINFO,
+            figures.as_mut_ptr().cast(),
             &raw mut size,
         )
     };
-    let [_, _, _, limit, _, queued] = counts;
-    (status == 0).then_some(limit.saturating_sub(queued) as usize)
+    (status == 0).then_some(figures)
 }
 
 /// Sets or clears O_NONBLOCK.
@@ -238,28 +233,9 @@ pub struct AcceptQueue {
 pub fn accept_queue(listener: impl AsFd) -> AcceptQueue {
     simulated!(|_machine| AcceptQueue::default());
     let fd = listener.as_fd().as_raw_fd();
-    let mut socket = libc::pollfd {
-        fd,
-        events: libc::POLLIN,
-        revents: 0,
-    };
-    // SAFETY: the kernel writes only to the one entry, which outlives the call.
-    let is_waiting = unsafe { libc::poll(&raw mut socket, 1, 0) > 0 };
-    let mut figures = [0u32; libc::SK_MEMINFO_DROPS as usize + 1];
-    let mut len = size_of_val(&figures) as libc::socklen_t;
-    // SAFETY: the kernel writes at most `len` bytes to the array, and none if the call fails.
-    unsafe {
-        libc::getsockopt(
-            fd,
-            libc::SOL_SOCKET,
-            libc::SO_MEMINFO,
-            figures.as_mut_ptr().cast(),
-            &raw mut len,
-        )
-    };
     AcceptQueue {
-        is_waiting,
-        dropped: figures[libc::SK_MEMINFO_DROPS as usize],
+        is_waiting: has_event(fd, libc::POLLIN),
+        dropped: memory_figures(fd).map_or(0, |figures| figures[libc::SK_MEMINFO_DROPS as usize]),
     }
 }
 
