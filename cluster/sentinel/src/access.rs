@@ -1,6 +1,7 @@
 //! How commands are sent to a server: its login, and its names of renamed commands.
 
 use data::ordered::OrderedMap;
+use data::resp::command::request;
 
 /// Login and renamed commands of a group's servers, or of other Sentinels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,30 +19,19 @@ impl Access {
         let mut words = vec![self.name("AUTH").as_bytes()];
         words.extend(self.user.as_deref());
         words.push(password);
-        Some(encode(&words))
+        Some(request(&words))
     }
 
     /// A command, with the name that the server has given it. Invariant: there is at least the name.
     pub(super) fn encode(&self, words: &[&str]) -> Vec<u8> {
         let mut bytes: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
         bytes[0] = self.name(words[0]).as_bytes();
-        encode(&bytes)
+        request(&bytes)
     }
 
     fn name<'n>(&'n self, command: &'n str) -> &'n str {
         self.renamed.get(command).map_or(command, String::as_str)
     }
-}
-
-/// A command as an array of strings.
-pub(super) fn encode(words: &[&[u8]]) -> Vec<u8> {
-    let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
-    for word in words {
-        bytes.extend(format!("${}\r\n", word.len()).bytes());
-        bytes.extend_from_slice(word);
-        bytes.extend_from_slice(b"\r\n");
-    }
-    bytes
 }
 
 #[cfg(test)]

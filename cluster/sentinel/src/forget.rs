@@ -144,18 +144,7 @@ fn parse_list(reply: &Value) -> Option<List> {
 }
 
 fn parse_instance(instance: &Value) -> Option<(String, bool)> {
-    let fields: Vec<(&Value, &Value)> = match instance {
-        Value::Map(fields) => fields.iter().map(|(name, value)| (name, value)).collect(),
-        Value::Array(words) => {
-            let pairs = words.chunks_exact(2);
-            pairs.map(|pair| (&pair[0], &pair[1])).collect()
-        }
-        _ => return None,
-    };
-    let field = |name: &[u8]| {
-        let field = fields.iter().find(|(key, _)| key.text() == Some(name))?;
-        std::str::from_utf8(field.1.text()?).ok()
-    };
+    let field = |name: &[u8]| std::str::from_utf8(instance.field(name)?.text()?).ok();
     let is_down = field(b"flags")?.split(',').any(|flag| flag == "s_down");
     Some((field(b"runid")?.to_owned(), is_down))
 }

@@ -9,8 +9,9 @@ use super::clients::{Client, Clients};
 use super::links::{Traffic, Usage};
 use super::receiving::Outcome;
 use super::sending::not_admitted;
-use super::wire::{PONG, write_words};
+use super::wire::PONG;
 use super::{Action, ClientId, Forwarder, Identity, LinkId, Node, Sender};
+use engine::resp::command::write_words;
 use engine::time::SteadyMillis;
 
 /// Pause in milliseconds before an owner is asked again to track prefixes.

@@ -6,6 +6,7 @@
 //! Every node knows every subscription, so none has to follow a slot.
 
 use engine::ordered::{OrderedMap, OrderedSet};
+use engine::resp::command::write_words;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use super::links::{Link, Usage};
 use super::receiving::{Outcome, UNUSED_KEPT};
 use super::sending::not_admitted;
 use super::topology::Topology;
-use super::wire::{PONG, Refusal, text_of, write_words};
+use super::wire::{PONG, Refusal, text_of};
 use super::{Action, ClientId, Facts, Forwarder, Identity, LinkId, Node, Sender};
 use crate::slots::Slot;
 

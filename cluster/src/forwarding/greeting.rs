@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use engine::resp::command::write_words;
 use engine::resp::elements::is_error;
 use replication::ReplicationId;
 
 use super::links::{Failure, Usage};
-use super::wire::{owner_end, text_of, write_words};
+use super::wire::{owner_end, text_of};
 use super::{Action, Facts, Forwarder, LinkId, Node};
 
 /// Time in which a new link has to be greeted.

@@ -7,6 +7,7 @@
 //! ```
 
 use engine::ordered::{OrderedMap, OrderedSet};
+use engine::resp::command::write_words;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -15,7 +16,6 @@ use engine::time::SteadyMillis;
 use super::Tracking;
 use super::abandoned::{AbandonedLinks, OwnerEnd};
 use super::jobs::Job;
-use super::wire::write_words;
 use super::wire::{Frames, write_control};
 use super::{Action, ClientId, Facts, Identity, JobKind, Node};
 

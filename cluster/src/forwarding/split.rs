@@ -6,11 +6,12 @@ use engine::command::route::Merge;
 use engine::command::spec::{Join, Run};
 use engine::command::table::{CommandId, table};
 use engine::ordered::OrderedMap;
+use engine::resp::command::write_words;
 use engine::resp::elements::{array_elements, bulk, element_len, elements};
 
 use super::jobs::Job;
 use super::parts::{Scope, array_of, failure_of, merged};
-use super::wire::{write_control, write_words};
+use super::wire::write_control;
 use super::{Command, Facts, Forwarder, Goal, JobKind, Sender};
 use crate::routing::Spread;
 use crate::slots::Slot;

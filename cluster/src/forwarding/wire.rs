@@ -24,6 +24,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use engine::command::args::Args;
+use engine::resp::command::write_words;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use replication::ReplicationId;
 
@@ -144,13 +145,6 @@ pub(super) fn with_last_ids(requests: &[u8], refusal: &[u8]) -> Option<Vec<u8>> 
 /// The text of a reply of one line.
 pub(super) fn text_of(line: &[u8]) -> String {
     String::from_utf8_lossy(line.get(1..).unwrap_or_default().trim_ascii_end()).into_owned()
-}
-
-/// Appends a request.
-pub fn write_words(out: &mut Vec<u8>, words: &[&[u8]]) {
-    let mut writer = ReplyWriter::new(out, Protocol::Resp2);
-    writer.array(words.len());
-    words.iter().for_each(|word| writer.bulk(word));
 }
 
 /// Appends a client's request.

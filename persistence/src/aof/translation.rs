@@ -172,7 +172,7 @@ impl Script {
     }
 
     fn command(&mut self, words: &[&[u8]]) {
-        commands::encode(words, &mut self.bytes);
+        engine::resp::command::write_words(&mut self.bytes, words);
     }
 
     fn key<R: io::Read>(

@@ -9,6 +9,7 @@ use crate::rdb::values::Maker;
 use crate::rdb::values::module;
 use crate::rdb::values::module::series::related_keys;
 use crate::snapshot::commands::{Commands, restore_by_entries};
+use crate::snapshot::reader::RawUsage;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -22,10 +23,9 @@ use engine::effect::event::Event;
 use engine::effect::log_form::deletion;
 use engine::effect::notice::Notified;
 use engine::key::slot::Slot;
-use engine::limits::{AccessPolicy, Limits};
+use engine::limits::Limits;
 use engine::resp::reply::ReplyWriter;
 use engine::series::Name;
-use engine::shard::access;
 use engine::shard::context::ShardContext;
 use engine::shard::parcel::Parcel;
 use engine::table::HashSeed;
@@ -134,16 +134,7 @@ pub(super) const RESTORE_ASKING: Command = Command {
 struct RestoreOptions {
     replaces: bool,
     is_absolute: bool,
-    usage: Option<Usage>,
-}
-
-/// Usage of the original key.
-#[derive(Clone, Copy, Debug)]
-enum Usage {
-    /// Seconds since the last access.
-    Idle(u64),
-    /// Access frequency, on the scale of OBJECT FREQ.
-    Frequency(u8),
+    usage: Option<RawUsage>,
 }
 
 impl RestoreOptions {
@@ -155,14 +146,14 @@ impl RestoreOptions {
             match (args.get(at + 1), options.usage) {
                 _ if args.is(at, "replace") => options.replaces = true,
                 _ if args.is(at, "absttl") => options.is_absolute = true,
-                (Some(word), None | Some(Usage::Idle(_))) if args.is(at, "idletime") => {
+                (Some(word), None | Some(RawUsage::Idle(_))) if args.is(at, "idletime") => {
                     let idle = u64::try_from(integer(word)?).map_err(|_| BAD_IDLE_TIME)?;
-                    options.usage = Some(Usage::Idle(idle));
+                    options.usage = Some(RawUsage::Idle(idle));
                     at += 1;
                 }
-                (Some(word), None | Some(Usage::Frequency(_))) if args.is(at, "freq") => {
+                (Some(word), None | Some(RawUsage::Frequency(_))) if args.is(at, "freq") => {
                     let counter = u8::try_from(integer(word)?).map_err(|_| BAD_FREQUENCY)?;
-                    options.usage = Some(Usage::Frequency(counter));
+                    options.usage = Some(RawUsage::Frequency(counter));
                     at += 1;
                 }
                 _ => return Err(CommandError::SYNTAX),
@@ -170,19 +161,6 @@ impl RestoreOptions {
             at += 1;
         }
         Ok(options)
-    }
-
-    /// Access bits of the new key. `None` if they are those of any new key.
-    fn access(&self, limits: &Limits, now: UnixMillis) -> Option<u32> {
-        match (self.usage?, limits.access) {
-            (Usage::Idle(idle), AccessPolicy::Recency | AccessPolicy::Modification) => {
-                Some(access::idle_for(idle, now))
-            }
-            (Usage::Frequency(counter), AccessPolicy::Frequency | AccessPolicy::Adaptive) => {
-                Some(access::with_frequency(counter, limits, now))
-            }
-            _ => None,
-        }
     }
 
     /// Expiry of the new key, `None` for none. Errors: not an integer, or negative.
@@ -241,8 +219,11 @@ fn restore(
         if context.log().is_read {
             log_portably(context, args, &options, expiry, &restored);
         }
-        let parcel =
-            Parcel::new(restored.value, expiry).with_access(options.access(context.limits(), now));
+        let parcel = Parcel::new(restored.value, expiry).with_access(
+            options
+                .usage
+                .and_then(|usage| usage.access(context.limits(), now)),
+        );
         context.install(key, parcel, Event::generic("restore"));
     }
     reply.ok();

@@ -1,7 +1,6 @@
 //! Batches of undecoded keys, which the loader sends to the shards.
 
 use engine::key::partition::Partition;
-use engine::limits::AccessPolicy;
 use engine::search::schema::Catalog;
 use engine::shard::Shard;
 use engine::shard::access;
@@ -228,16 +227,8 @@ impl Batch {
             }) => return Ok(Loaded::Empty),
             Err(fault) => return Err(item.locate(fault).into()),
         };
-        let access = match (item.usage, limits.access) {
-            (Some(RawUsage::Idle(seconds)), AccessPolicy::Recency | AccessPolicy::Modification) => {
-                access::idle_for(seconds, now)
-            }
-            (
-                Some(RawUsage::Frequency(count)),
-                AccessPolicy::Frequency | AccessPolicy::Adaptive,
-            ) => access::with_frequency(count, &limits, now),
-            _ => access::fresh(&limits, now),
-        };
+        let access = item.usage.and_then(|usage| usage.access(&limits, now));
+        let access = access.unwrap_or_else(|| access::fresh(&limits, now));
         let was_there = shard.load(item.db, key, value, item.expiry, access);
         if was_there && duplicates == Duplicates::Refuse {
             let key = String::from_utf8_lossy(key).into_owned();

@@ -6,7 +6,6 @@
 use std::collections::HashMap;
 
 use engine::packed::listpack::{Listpack, has_room_for_ambiguous};
-use engine::resp::reply::{Protocol, ReplyWriter};
 
 use super::chunk::{Chunk, Part, Source};
 use crate::rdb::format::{ValueType, Version, opcode};
@@ -28,13 +27,6 @@ pub trait Commands {
     fn wants(&self, key: &[u8]) -> bool;
     /// Receives a command.
     fn put(&mut self, words: &[&[u8]]);
-}
-
-/// Appends a command in the form of a request.
-pub fn encode(words: &[&[u8]], out: &mut Vec<u8>) {
-    let mut writer = ReplyWriter::new(out, Protocol::Resp2);
-    writer.array(words.len());
-    words.iter().for_each(|word| writer.bulk(word));
 }
 
 /// Converter for the chunks of one snapshot of database 0, in the order in which each shard has made them.

@@ -6,7 +6,9 @@
 use crate::rdb::payload::layout_of;
 use crate::rdb::values::hash_template::{REFERRING, Templates};
 use crate::rdb::values::{self, Maker};
+use engine::limits::{AccessPolicy, Limits};
 use engine::search::schema::{Definition, WordLists};
+use engine::shard::access;
 use engine::value::Value;
 use std::borrow::Cow;
 use std::io::Read;
@@ -40,13 +42,28 @@ const CHECKSUM_SINCE: u16 = 5;
 /// Value types of modules.
 const MODULES: [u8; 2] = [6, 7];
 
-/// Usage of a key, as stored in the file.
+/// Usage of a key, as a file or RESTORE gives it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RawUsage {
     /// Seconds since the last access.
     Idle(u64),
     /// Access frequency (LFU counter).
     Frequency(u8),
+}
+
+impl RawUsage {
+    /// The access bits of a key with this usage. None if the eviction policy counts something else.
+    pub(crate) fn access(self, limits: &Limits, now: UnixMillis) -> Option<u32> {
+        match (self, limits.access) {
+            (RawUsage::Idle(seconds), AccessPolicy::Recency | AccessPolicy::Modification) => {
+                Some(access::idle_for(seconds, now))
+            }
+            (RawUsage::Frequency(count), AccessPolicy::Frequency | AccessPolicy::Adaptive) => {
+                Some(access::with_frequency(count, limits, now))
+            }
+            _ => None,
+        }
+    }
 }
 
 /// The share of a value that a record has; see [`SnapshotReader::split_long_values`].

@@ -10,8 +10,6 @@ use engine::ordered::OrderedMap;
 use std::fmt;
 use std::str::{FromStr, SplitAsciiWhitespace};
 
-use engine::resp::reply::{Protocol, ReplyWriter};
-
 use super::{ListAge, Listed, MemberId, Origin, Report, Roster, Term};
 use crate::offset::ReplicationOffset;
 
@@ -318,13 +316,7 @@ impl FromStr for Origin {
 impl Notice {
     /// Its bytes in the stream.
     pub fn to_request(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
-        writer.array(3);
-        for word in ["REPLCONF", "GETACK", &self.to_string()] {
-            writer.bulk(word.as_bytes());
-        }
-        bytes
+        engine::resp::command::request(&[b"REPLCONF", b"GETACK", self.to_string().as_bytes()])
     }
 }
 

@@ -8,7 +8,7 @@
 
 use std::collections::VecDeque;
 
-use engine::resp::reply::{Protocol, ReplyWriter};
+use engine::resp::command::request;
 
 use crate::members::{Hello, Welcome};
 use crate::restart::{AofPosition, Holding};
@@ -154,13 +154,4 @@ impl Request {
 pub(super) fn welcome(line: &[u8]) -> Option<Welcome> {
     let text = line.strip_prefix(b"+MEMBER ")?;
     std::str::from_utf8(text).ok()?.parse().ok()
-}
-
-/// Encodes a command in RESP.
-pub(super) fn request(words: &[&[u8]]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
-    writer.array(words.len());
-    words.iter().for_each(|word| writer.bulk(word));
-    bytes
 }

@@ -4,7 +4,7 @@
 //!   CLUSTER MYID, INFO ──> two replies, each a bulk string or an error
 //! ```
 
-use super::greeting::request;
+use engine::resp::command::request;
 
 /// Largest size of both replies in bytes.
 const LONGEST: usize = 1 << 20;

@@ -17,9 +17,10 @@
 
 use std::collections::VecDeque;
 
+use engine::resp::command::request;
 use engine::time::SteadyMillis;
 
-use super::greeting::{Introduction, Refused, Request, check_pong, request, welcome};
+use super::greeting::{Introduction, Refused, Request, check_pong, welcome};
 use super::inquiry::{self, Answers, Malformed};
 use super::snapshot::{Framing, Snapshot};
 use crate::id::ReplicationId;

@@ -38,7 +38,7 @@ impl NodesFile {
                  `cluster-config-file`"
             ));
         };
-        let (mut text, copy) = (Vec::new(), beside(&path, ".before"));
+        let (mut text, copy) = (Vec::new(), path.with_added_extension("before"));
         lock.read_to_end(&mut text).map_err(failed)?;
         if is_new {
             // Operators remove the file to make a node forget everything, so its copy must not return later.
@@ -82,12 +82,12 @@ impl NodesFile {
             file.try_lock()?;
             if self.is_good {
                 // Some file systems have no hard links. The node works without the copy.
-                let copy = beside(&self.path, ".before");
+                let copy = self.path.with_added_extension("before");
                 let _ = remove(&copy).and_then(|()| fs::hard_link(&self.path, &copy));
             }
             Ok(())
         };
-        let draft = beside(&self.path, ".new");
+        let draft = self.path.with_added_extension("new");
         let replaced = replace_through(&draft, &self.path, text.as_bytes(), &mut prepare)?;
         (self.lock, self.is_good) = (replaced.file, true);
         replaced.synced
@@ -112,7 +112,7 @@ fn lock(path: &Path) -> io::Result<Option<File>> {
 fn keep_damaged(path: &Path, text: &[u8]) -> io::Result<PathBuf> {
     let mut number = 1_u64;
     loop {
-        let name = beside(path, &format!(".damaged-{number}"));
+        let name = path.with_added_extension(format!("damaged-{number}"));
         match File::create_new(&name) {
             Ok(mut file) => {
                 file.write_all(text)?;
@@ -122,12 +122,6 @@ fn keep_damaged(path: &Path, text: &[u8]) -> io::Result<PathBuf> {
             Err(error) => return Err(error),
         }
     }
-}
-
-fn beside(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
 }
 
 fn remove(path: &Path) -> io::Result<()> {

@@ -1,9 +1,9 @@
 //! A blocking connection to another server, for threads that may wait: command-line tools and MIGRATE.
 
 use crate::encrypted::Encrypted;
+use data::resp::command::request;
 use data::resp::value::Value;
 use data::resp::value_reader::{ValueLimits, ValueReader};
-use persistence::snapshot::commands::encode;
 use runtime::tls::Session;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -130,9 +130,7 @@ impl BlockingPeer {
     /// # Errors
     /// The connection is lost or full.
     pub fn send(&mut self, words: &[&[u8]]) -> io::Result<()> {
-        let mut request = Vec::new();
-        encode(words, &mut request);
-        self.write_all(&request)
+        self.write_all(&request(words))
     }
 
     /// Reads the next reply, and no byte beyond it.

@@ -5,9 +5,9 @@ use crate::resolve::resolve;
 use config::Settings;
 use config::topic::replication::Primary;
 use config::value::Text;
+use data::resp::command::request;
 use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
-use persistence::snapshot::commands::encode;
 use std::io::{self, ErrorKind, Write};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -121,12 +121,6 @@ impl Peer {
         self.link.write_all(request)?;
         self.link.reply()
     }
-}
-
-fn request(words: &[&[u8]]) -> Vec<u8> {
-    let mut request = Vec::new();
-    encode(words, &mut request);
-    request
 }
 
 pub(crate) fn addresses(primary: &Primary) -> io::Result<Vec<SocketAddr>> {

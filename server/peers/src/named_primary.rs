@@ -235,7 +235,7 @@ fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
         Ok(Value::Array(all)) => all,
         _ => Vec::new(),
     };
-    let epoch = field(&described, b"config-epoch").and_then(number);
+    let epoch = described.field(b"config-epoch").and_then(number);
     let named = match &address {
         Value::Array(words) => match words.as_slice() {
             [host, port] => host.text().zip(number(port)),
@@ -263,29 +263,19 @@ fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
 
 fn address_of(described: &Value) -> Option<Primary> {
     Some(Primary {
-        host: field(described, b"ip")?.text()?.into(),
-        port: number(field(described, b"port")?)?.try_into().ok()?,
+        host: described.field(b"ip")?.text()?.into(),
+        port: number(described.field(b"port")?)?.try_into().ok()?,
     })
 }
 
 pub(crate) fn has_flag(described: &Value, flag: &[u8]) -> bool {
-    let flags = field(described, b"flags").and_then(Value::text);
+    let flags = described.field(b"flags").and_then(Value::text);
     let mut flags = flags.unwrap_or_default().split(|byte| *byte == b',');
     flags.any(|one| one == flag)
 }
 
 fn number(value: &Value) -> Option<u64> {
     std::str::from_utf8(value.text()?).ok()?.parse().ok()
-}
-
-/// A value by its name, in a flat array.
-pub(crate) fn field<'v>(described: &'v Value, name: &[u8]) -> Option<&'v Value> {
-    let Value::Array(words) = described else {
-        return None;
-    };
-    let mut pairs = words.chunks_exact(2);
-    let pair = pairs.find(|pair| pair[0].text() == Some(name))?;
-    Some(&pair[1])
 }
 
 /// True if the named primary is this server.

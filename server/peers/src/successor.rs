@@ -4,7 +4,7 @@
 //! until the replica has all of them, so there is no further protocol, and a cluster's replica may be a redis-server.
 
 use crate::login::{Login, Peer, shown};
-use crate::named_primary::{Sentinels, field, has_flag};
+use crate::named_primary::{Sentinels, has_flag};
 use config::Settings;
 use config::topic::replication::Primary as Address;
 use data::resp::value::Value;
@@ -112,7 +112,7 @@ impl Search<'_> {
         let describe: [&[u8]; 3] = [b"SENTINEL", b"MASTER", group];
         let described = peer.demand(&describe)?;
         // Otherwise the request would replace another server.
-        if field(&described, b"runid").and_then(Value::text) != Some(self.run_id.as_bytes()) {
+        if described.field(b"runid").and_then(Value::text) != Some(self.run_id.as_bytes()) {
             return Err("it does not know this server as the primary".into());
         }
         if !has_flag(&described, b"failover_in_progress") {
@@ -140,7 +140,7 @@ impl Search<'_> {
         let setting = peer
             .ask(&[b"CONFIG", b"GET", name])
             .map_err(|error| error.to_string())?;
-        if field(&setting, name).and_then(Value::text) == Some(&b"yes"[..]) {
+        if setting.field(name).and_then(Value::text) == Some(&b"yes"[..]) {
             return Err("it has cluster-replica-no-failover".into());
         }
         peer.demand(&[b"CLUSTER", b"FAILOVER"])?;

@@ -1,11 +1,11 @@
 //! The state of the server that the machine may read.
 
 use crate::core::context::CoreContext;
-use cluster::forwarding::wire::write_words;
 use cluster::forwarding::{Division, Facts, Identity};
 use engine::command::args::Args;
 use engine::command::table::table;
 use engine::ordered::OrderedSet;
+use engine::resp::command::write_words;
 use engine::resp::elements::{array_elements, bulk, element_len};
 use lua::Sha;
 use peers::link_login::credentials;

@@ -11,9 +11,7 @@ use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use acl::check::{Occasion, admit};
 use cluster::forwarding::owner::is_transient;
-use cluster::forwarding::wire::{
-    add_last_ids, long_cursor, write_args, write_control, write_words,
-};
+use cluster::forwarding::wire::{add_last_ids, long_cursor, write_args, write_control};
 use cluster::forwarding::{Command, Decision, Event, Goal, JobKind, LocalRead, Sender};
 use cluster::routing::{Kind, each_key};
 use cluster::slots::Slot;
@@ -29,6 +27,7 @@ use engine::command::table::{CommandId, table};
 use engine::command::timeout::Timeout;
 use engine::command::traits::Traits;
 use engine::order::block::Client;
+use engine::resp::command::write_words;
 use runtime::net::ConnId;
 use storage::replication::replica::following::ReplicationRole;
 

@@ -7,10 +7,10 @@ use crate::sessions::gates::{Candidate, Stop};
 use acl::check::{Occasion, admit};
 use acl::key_scope::{KeyScope, is_search};
 use acl::user::User;
-use cluster::forwarding::wire::write_words;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::table::table;
+use engine::resp::command::write_words;
 use engine::resp::elements::{bulk, element_len, elements};
 
 const WIDER_AT_OWNER: CommandError = CommandError::new(

@@ -6,10 +6,11 @@ use super::owner::{NO_REPLY, forget_link, refuse, state_of};
 use crate::core::ServerCore;
 use crate::sessions::gates::{Candidate, Stop};
 use crate::sessions::{Connection, Hold};
-use cluster::forwarding::wire::{PONG, write_words};
+use cluster::forwarding::wire::PONG;
 use cluster::forwarding::{Event, Sender, Topic, TopicKind};
 use engine::command::number::integer;
 use engine::order::block::Client;
+use engine::resp::command::write_words;
 use peers::link_login::may_run;
 use runtime::net::ConnId;
 

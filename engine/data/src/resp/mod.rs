@@ -1,6 +1,7 @@
 //! RESP, the protocol between clients and server: <https://redis.io/docs/latest/develop/reference/protocol-spec/>.
 
 pub mod args;
+pub mod command;
 pub mod double;
 pub mod elements;
 pub mod fixed_point;

@@ -35,7 +35,25 @@ pub enum Value {
     Verbatim(Vec<u8>),
 }
 
+/// The value after `name` in a flat list of names and values.
+pub fn value_after<'v>(pairs: &'v [Value], name: &[u8]) -> Option<&'v Value> {
+    let mut pairs = pairs.as_chunks().0.iter();
+    pairs.find_map(|[found, value]| (found.text() == Some(name)).then_some(value))
+}
+
 impl Value {
+    /// The value with this name in a map, or in an array of names and values.
+    pub fn field(&self, name: &[u8]) -> Option<&Value> {
+        match self {
+            Value::Array(pairs) => value_after(pairs, name),
+            Value::Map(pairs) => {
+                let (_, value) = pairs.iter().find(|(key, _)| key.text() == Some(name))?;
+                Some(value)
+            }
+            _ => None,
+        }
+    }
+
     /// Creates a status.
     pub fn status(text: impl Into<String>) -> Value {
         Value::Simple(text.into().into_bytes())

@@ -9,8 +9,9 @@ use cluster::slots::{JobName, Slot, SlotSet};
 use config::Settings;
 use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
+use engine::resp::command::write_words;
 use peers::blocking::{BlockingPeer, PeerOptions};
-use persistence::snapshot::commands::{Commands, encode};
+use persistence::snapshot::commands::Commands;
 use runtime::clock::Instant;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -198,7 +199,7 @@ impl Commands for Link {
             return self.send_uncopied(words);
         }
         let before = self.unsent.len();
-        encode(words, &mut self.unsent);
+        write_words(&mut self.unsent, words);
         if before / TURN != self.unsent.len() / TURN {
             self.offer_processor();
         }

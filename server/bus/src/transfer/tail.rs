@@ -11,9 +11,9 @@ use engine::command::keys::KeyFlags;
 use engine::command::spec::{Command, Reach, Run};
 use engine::command::table::table;
 use engine::command::traits::Traits;
+use engine::resp::command::write_words;
 use engine::resp::elements::{bulk, integer};
 use persistence::aof::commands::{CommandReader, Next};
-use persistence::snapshot::commands::encode;
 use std::collections::HashSet;
 
 /// Approximate memory for a stale key besides its name, in bytes.
@@ -57,7 +57,7 @@ impl Tail {
     /// The replies are errors.
     pub fn add_copy(&mut self, key: &[u8], dump: &[u8], expiry: &[u8]) -> Result<(), String> {
         match (bulk(dump), integer(expiry)) {
-            (_, Some(-2)) => encode(&[b"UNLINK", key], &mut self.commands),
+            (_, Some(-2)) => write_words(&mut self.commands, &[b"UNLINK", key]),
             (Some(payload), Some(at)) => {
                 let at = at.max(0).to_string();
                 let words = [
@@ -68,7 +68,7 @@ impl Tail {
                     b"ABSTTL",
                     b"REPLACE",
                 ];
-                encode(&words, &mut self.commands);
+                write_words(&mut self.commands, &words);
             }
             _ => return Err(format!("The key {} can't be read", key.escape_ascii())),
         }
@@ -111,7 +111,7 @@ impl Tail {
         // RENAME replaces the whole value, so the target can follow.
         if row.acl.contains(Acl::KEYSPACE) && self.stale.remove(to) {
             self.stale_bytes -= to.len() + STALE_KEY;
-            encode(&[b"UNLINK", to], &mut self.commands);
+            write_words(&mut self.commands, &[b"UNLINK", to]);
         }
         Ok(())
     }
@@ -157,9 +157,9 @@ impl Tail {
             Run::PerKey { width, .. } if args.len() == 1 + named * width => {
                 let places =
                     std::iter::once(0).chain(keys.iter().flat_map(|(at, _)| *at..at + width));
-                encode(
-                    &places.map(|at| args.at(at)).collect::<Vec<_>>(),
+                write_words(
                     &mut self.commands,
+                    &places.map(|at| args.at(at)).collect::<Vec<_>>(),
                 );
             }
             _ => {

@@ -8,12 +8,12 @@ use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use engine::command::error::CommandError;
 use engine::packed::listpack::Backlens;
+use engine::resp::command::write_words;
 use engine::resp::elements::{bulk, integer};
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::time::UnixMillis;
 use persistence::rdb::format::Version;
 use persistence::rdb::payload;
-use persistence::snapshot::commands::encode;
 use runtime::clock::unix_now;
 use std::io::{self, BufWriter, ErrorKind, Write};
 use tls::Certificates;
@@ -199,11 +199,11 @@ impl Link {
         if !options.login.is_empty() {
             let mut words: Vec<&[u8]> = vec![b"AUTH"];
             words.extend(options.login.iter().map(|word| &**word));
-            encode(&words, &mut bytes);
+            write_words(&mut bytes, &words);
             replies += 1;
         }
         if self.db != Some(options.db) {
-            encode(&[b"SELECT", options.db.to_string().as_bytes()], &mut bytes);
+            write_words(&mut bytes, &[b"SELECT", options.db.to_string().as_bytes()]);
             replies += 1;
         }
         self.peer
@@ -260,9 +260,7 @@ impl Link {
 
     /// The form of listpacks that the target reads, given that it is no Redis 8.8 or later. None if it does not tell.
     fn backlens(&mut self) -> Result<Option<Backlens>, Failure> {
-        let mut request = Vec::new();
-        encode(&[b"INFO", b"server"], &mut request);
-        let sent = self.peer.write_all(&request);
+        let sent = self.peer.send(&[b"INFO", b"server"]);
         sent.map_err(lost(Act::Writing, &self.address))?;
         let reply = self.peer.reply();
         let Value::Bulk(info) = reply.map_err(lost(Act::Reading, &self.address))? else {

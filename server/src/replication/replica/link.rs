@@ -14,8 +14,6 @@ use crate::replication::primary::full_sync::at_replica;
 use crate::replication::restart::labels::label_as_replica;
 use crate::sessions::Connection;
 use config::topic::replication::Primary;
-use engine::command::args::OwnedArgs;
-use engine::effect::stream::encode;
 use engine::order::ShardId;
 use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
@@ -796,9 +794,7 @@ fn acknowledgement(offset: ReplicationOffset, durable: Option<ReplicationOffset>
     let (offset, durable) = (offset.to_string(), durable.map(|it| it.to_string()));
     let durable = durable.iter().flat_map(|durable| ["FACK", durable]);
     let words = ["REPLCONF", "ACK", &offset].into_iter().chain(durable);
-    let (words, mut bytes): (OwnedArgs, _) = (words.map(str::as_bytes).collect(), Vec::new());
-    encode(&words.as_args(), &mut bytes);
-    bytes
+    engine::resp::command::request(&Vec::from_iter(words.map(str::as_bytes)))
 }
 
 /// Continues with the stream of the server that has answered with `welcome`.

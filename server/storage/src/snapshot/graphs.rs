@@ -48,14 +48,8 @@ struct LastWrite {
     took: Duration,
 }
 
-fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
-}
-
 fn beside(snapshot: &Path) -> PathBuf {
-    with_suffix(snapshot, ".graphs")
+    snapshot.with_added_extension("graphs")
 }
 
 impl Graphs {
@@ -77,7 +71,7 @@ impl Graphs {
     fn write(&self, disk: &dyn Disk, path: PathBuf) {
         let began = uptime();
         let linked = self.registry.linked();
-        let unfinished = with_suffix(&path, ".tmp");
+        let unfinished = path.with_added_extension("tmp");
         if let Err(error) = self.write_file(disk, &path, &unfinished) {
             tracing::warn!(file = %path.display(), "Can't save the graphs of the search indexes, so a start will link their vectors again: {error}");
             _ = disk.remove(&unfinished);

@@ -38,9 +38,8 @@ pub(crate) struct Report(Vec<Value>);
 
 impl Report {
     pub(crate) fn field(&self, name: &str) -> &str {
-        let mut pairs = self.0.as_chunks().0.iter();
-        let pair = pairs.find(|[found, _]| found.text() == Some(name.as_bytes()));
-        pair.and_then(|[_, value]| str::from_utf8(value.text()?).ok())
+        data::resp::value::value_after(&self.0, name.as_bytes())
+            .and_then(|value| str::from_utf8(value.text()?).ok())
             .unwrap_or_default()
     }
 

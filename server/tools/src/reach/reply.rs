@@ -3,6 +3,7 @@
 use super::{Result, Trouble};
 use data::resp::info::{field, fields};
 use data::resp::value::Value;
+use data::resp::value::value_after;
 
 /// A server's text, fit for one line of a terminal.
 pub(crate) fn printable(text: &[u8]) -> String {
@@ -65,21 +66,15 @@ pub(crate) fn integer(reply: Value) -> Result<i64> {
     }
 }
 
-/// The value after `name` in a list of names and values.
-fn value<'v>(pairs: &'v [Value], name: &str) -> Option<&'v Value> {
-    let mut pairs = pairs.as_chunks().0.iter();
-    pairs.find_map(|[found, value]| (found.text() == Some(name.as_bytes())).then_some(value))
-}
-
 pub(crate) fn list<'v>(pairs: &'v [Value], name: &str) -> Option<&'v [Value]> {
-    match value(pairs, name)? {
+    match value_after(pairs, name.as_bytes())? {
         Value::Array(elements) => Some(elements),
         _ => None,
     }
 }
 
 pub(crate) fn word(pairs: &[Value], name: &str) -> Option<Vec<u8>> {
-    bytes(value(pairs, name)?.clone()).ok()
+    bytes(value_after(pairs, name.as_bytes())?.clone()).ok()
 }
 
 pub(crate) fn number(pairs: &[Value], name: &str) -> Option<i64> {

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use cluster::forwarding::owner::Role;
-use cluster::forwarding::wire::{write_args, write_control, write_words};
+use cluster::forwarding::wire::{write_args, write_control};
 use cluster::forwarding::{
     ClientId, Command, Decision, Event, Goal, Identity, JobKind, Load, LocalRead, Sender, Split,
     WatchRoute, Writes,
@@ -12,6 +12,7 @@ use cluster::forwarding::{
 use engine::command::args::OwnedArgs;
 use engine::command::route::Merge;
 use engine::order::UnblockReason;
+use engine::resp::command::write_words;
 use engine::time::SteadyMillis;
 
 use super::changes::{KEYS, name_of, slot_of};

@@ -1,12 +1,12 @@
 //! A server: its forwarder, its knowledge of the owners, and its copy of the data.
 
 use cluster::forwarding::owner::{Departures, Owner, Role};
-use cluster::forwarding::wire::write_words;
 use cluster::forwarding::{
     Action, Counter, Coverage, Division, Event, Facts, Forwarder, Identity, Owners, Settings, Tls,
 };
 use engine::command::args::Args;
 use engine::command::route::Merge;
+use engine::resp::command::write_words;
 use engine::time::SteadyMillis;
 use replication::{ReplicationId, ReplicationOffset};
 
