@@ -452,10 +452,6 @@ impl CoreTask for Driver {
         on_epoll.fetch_add(ops.is_on_epoll().into(), Ordering::Relaxed);
     }
 
-    fn preview<'a>(&mut self, inputs: impl Iterator<Item = (ConnId, &'a [u8])> + Clone) {
-        self.core.prefetch_for(inputs);
-    }
-
     fn on_event(&mut self, ops: &mut NetOps, event: NetEvent<'_>) {
         if !matches!(event, NetEvent::Sent { .. }) {
             self.begin(ops);

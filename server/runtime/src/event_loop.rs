@@ -6,7 +6,7 @@
 use super::address_space;
 use super::allocator;
 use super::lending::{Owner, Peers};
-use super::net::{ConnId, Net, NetConfig, NetDriver, NetEvent, NetOps, Wait};
+use super::net::{Net, NetConfig, NetDriver, NetEvent, NetOps, Wait};
 use super::park::Waker;
 use super::probe::{self, SHORT_RING, StartError};
 use super::processors;
@@ -25,9 +25,6 @@ const RELEASE_PERIOD: Duration = Duration::from_millis(500);
 /// Longest time for which a core polls before it sleeps: about what a sleep and its wake-up take.
 const LONGEST_POLL: Duration = Duration::from_micros(50);
 
-/// Number of completions in a turn from which a preview hides more cache misses than it costs.
-const PREVIEW_FROM: usize = 4;
-
 /// Number of a core and its shard, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct CoreId(pub u16);
@@ -38,9 +35,6 @@ pub trait CoreTask: Send + Sized + 'static {
     fn on_start(&mut self, ops: &mut NetOps) {
         let _ = ops;
     }
-
-    /// Shows the input of a turn with many events before the first of them, so that the task can prefetch for all at once.
-    fn preview<'a>(&mut self, _inputs: impl Iterator<Item = (ConnId, &'a [u8])> + Clone) {}
 
     /// Handles an event of a socket.
     fn on_event(&mut self, ops: &mut NetOps, event: NetEvent<'_>);
@@ -604,9 +598,6 @@ impl<T: CoreTask> EventLoop<'_, T> {
         }
         net.collect(wait)?;
         drop(asleep);
-        if net.collected() >= PREVIEW_FROM {
-            owner.task().preview(net.inputs());
-        }
         Ok(net.report(&mut |ops, event| owner.task().on_event(ops, event)))
     }
 }

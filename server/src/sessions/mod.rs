@@ -21,7 +21,6 @@ pub mod lifecycle;
 pub(crate) mod output;
 pub mod pause;
 pub(crate) mod pending;
-mod preview;
 pub mod registry;
 pub(crate) mod relocation;
 pub(crate) mod reply_coalescing;

@@ -7,7 +7,6 @@ use super::census::{Census, ClientCounts};
 use crate::sessions::Connection;
 use acl::user::User;
 use data::ordered::OrderedMap;
-use data::table::cell::prefetch_whole;
 use engine::time::SteadyMillis;
 use runtime::net::ConnId;
 use std::sync::Arc;
@@ -121,19 +120,6 @@ impl Registry {
             .connection
             .as_deref()
             .filter(|there| there.conn == conn)
-    }
-
-    /// Prefetches the fields of a connection that a preview reads.
-    #[inline]
-    pub(super) fn prefetch(&self, conn: ConnId) {
-        if let Some(Place {
-            connection: Some(connection),
-            ..
-        }) = self.places.get(conn.index())
-        {
-            prefetch_whole(&connection.conn);
-            prefetch_whole(&connection.db);
-        }
     }
 
     /// Returns a mutable reference to a connection, unless it is closed or being served.

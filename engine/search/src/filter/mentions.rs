@@ -12,9 +12,7 @@ use crate::Budget;
 use crate::expression::Value;
 use crate::index::{Contents, TokenCursor};
 use crate::schema::{Field, Flag};
-use crate::text::{
-    Classes, Language, MIN_SOUNDED_BYTES, SOUND_MARK, STEM_MARK, Sieve, is_derived, sound,
-};
+use crate::text::{Language, MIN_SOUNDED_BYTES, SOUND_MARK, STEM_MARK, is_derived, sound};
 
 /// Verdicts are remembered after this many words. In a short text that would cost more than it saves.
 const UNREMEMBERED_WORDS: usize = 128;
@@ -33,14 +31,10 @@ pub(super) struct Wanted {
     /// Numbers of [`Filter::terms`].
     terms: HashTable<usize>,
     hasher: foldhash::fast::RandomState,
-    patterns: Vec<WantedPattern>,
+    /// Numbers of [`Filter::patterns`].
+    patterns: Vec<usize>,
     has_stems: bool,
     has_sounds: bool,
-}
-
-struct WantedPattern {
-    number: usize,
-    sieve: Sieve,
 }
 
 impl Filter {
@@ -49,7 +43,6 @@ impl Filter {
         let Filter {
             root,
             terms,
-            patterns,
             wanted,
             ..
         } = self;
@@ -68,12 +61,7 @@ impl Filter {
                             .or_insert(number);
                     }
                 }
-                &Clause::Pattern(Scope { tags: None, .. }, number) => {
-                    wanted.patterns.push(WantedPattern {
-                        number,
-                        sieve: patterns[number].pattern.sieve(),
-                    })
-                }
+                &Clause::Pattern(Scope { tags: None, .. }, number) => wanted.patterns.push(number),
                 _ => {}
             }
             false
@@ -91,23 +79,15 @@ impl Filter {
 
     /// Tells whether a wanted pattern after the `tried` ones matches a word. None if the budget is spent first.
     fn try_patterns(&self, word: &[u8], tried: &mut usize, budget: &mut Budget) -> Option<bool> {
-        let untried = &self.wanted.patterns[*tried..];
-        if untried.is_empty() {
-            return Some(false);
-        }
-        let classes = Classes::of(word);
-        budget.spend(10 * untried.len());
-        for wanted in untried {
+        for number in &self.wanted.patterns[*tried..] {
             *tried += 1;
-            if wanted.sieve.passes(classes.as_ref()) {
-                let pattern = &self.patterns[wanted.number].pattern;
-                budget.spend(pattern.cost(word));
-                if pattern.matches(word) {
-                    return Some(true);
-                }
-                if budget.is_spent() {
-                    return None;
-                }
+            let pattern = &self.patterns[*number].pattern;
+            budget.spend(pattern.cost(word));
+            if pattern.matches(word) {
+                return Some(true);
+            }
+            if budget.is_spent() {
+                return None;
             }
         }
         Some(false)

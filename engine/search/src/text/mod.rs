@@ -9,7 +9,7 @@ use std::ops::Range;
 
 pub(crate) use decoration::{Decoration, Marks};
 pub(crate) use language::{Language, UNSPLIT, has_chinese, set_chinese_apart};
-pub(crate) use pattern::{Classes, Pattern, Sieve};
+pub(crate) use pattern::Pattern;
 pub(crate) use sound::{MIN_SOUNDED_BYTES, sound};
 
 /// The first byte of a stem in a dictionary. No word begins with it, as words have no capitals.

@@ -1,93 +1,11 @@
 //! Patterns that stand for many words or tags.
 
-use data::typos::{MAX_EDITS, Typos};
+use data::typos::Typos;
 
 use crate::error::{Result, error};
 
 /// Longest part after a star that has `?` or a backslash, in bytes. It is tried at each place of a word.
 const MAX_TRIED_BYTES: usize = 256;
-
-/// A quick test that nearly all words without a match fail. It sorts characters into 64 classes, and passes invalid UTF-8.
-pub(crate) struct Sieve {
-    /// A bit for each class in the pattern. A match may lack as many as there are `edits`.
-    needed: u64,
-    edits: usize,
-    typo: Option<Box<TypoSieve>>,
-}
-
-struct TypoSieve {
-    /// For each class, bit `n` is set if the word's `n`th character belongs to it, counted from 1.
-    places: [u64; 64],
-    len: usize,
-}
-
-/// The classes of a word's characters.
-pub(crate) struct Classes {
-    in_order: Vec<u8>,
-    /// A bit for each of them.
-    bits: u64,
-}
-
-impl Classes {
-    /// None for invalid UTF-8.
-    pub(crate) fn of(text: &[u8]) -> Option<Classes> {
-        // Digits and small Latin letters don't share a class.
-        let class = |letter: char| {
-            if letter.is_ascii_digit() {
-                letter as u8 - b'0'
-            } else {
-                letter as u8 % 64
-            }
-        };
-        let in_order = Vec::from_iter(str::from_utf8(text).ok()?.chars().map(class));
-        Some(Classes {
-            bits: in_order.iter().fold(0, |bits, class| bits | 1 << class),
-            in_order,
-        })
-    }
-}
-
-impl Sieve {
-    /// False if no word with these classes matches.
-    #[inline]
-    pub(crate) fn passes(&self, classes: Option<&Classes>) -> bool {
-        let Some(Classes {
-            in_order: word,
-            bits: classes,
-        }) = classes
-        else {
-            return true;
-        };
-        let lacking = (0..self.edits).fold(self.needed & !classes, |bits, _| {
-            bits & bits.wrapping_sub(1)
-        });
-        lacking == 0
-            && self
-                .typo
-                .as_ref()
-                .is_none_or(|typo| typo.passes(word, self.edits))
-    }
-}
-
-impl TypoSieve {
-    /// The method of Wu and Manber: bit `n` of state `e` is set if `e` edits turn the characters so far into the first `n` of the pattern.
-    fn passes(&self, word: &[u8], edits: usize) -> bool {
-        if word.len().abs_diff(self.len) > edits {
-            return false;
-        }
-        let mut states: [u64; MAX_EDITS + 1] = std::array::from_fn(|edits| (2 << edits) - 1);
-        for class in word {
-            let equal = self.places[usize::from(*class)];
-            let mut with_edit = 0;
-            for state in &mut states {
-                let old = *state;
-                *state = old << 1 & equal | with_edit;
-                with_edit = old | (old | *state) << 1;
-            }
-        }
-        states[edits] >> self.len & 1 == 1
-    }
-}
 
 #[derive(Clone, Debug)]
 pub(crate) enum Pattern {
@@ -143,31 +61,6 @@ impl Pattern {
             // In invalid UTF-8, a character has up to eight bytes.
             Pattern::Fuzzy(typos) => typos.word().len().saturating_sub(8 * typos.allowed()),
             _ => self.text().len(),
-        }
-    }
-
-    pub(crate) fn sieve(&self) -> Sieve {
-        if let Pattern::Fuzzy(typos) = self
-            && let Some(Classes {
-                in_order,
-                bits: needed,
-            }) = Classes::of(typos.word())
-            && let len @ ..64 = in_order.len()
-        {
-            let mut places = [0; 64];
-            for (at, class) in in_order.into_iter().enumerate() {
-                places[usize::from(class)] |= 2 << at;
-            }
-            return Sieve {
-                needed,
-                edits: typos.allowed(),
-                typo: Some(TypoSieve { places, len }.into()),
-            };
-        }
-        Sieve {
-            needed: Classes::of(self.longest_text()).map_or(0, |classes| classes.bits),
-            edits: 0,
-            typo: None,
         }
     }
 
@@ -280,9 +173,7 @@ mod tests {
             });
             let expected = matches_slowly(&text, &word);
             let [text, word] = [text, word].map(|letters| String::from_iter(letters).into_bytes());
-            let accepts = |pattern: Pattern| {
-                pattern.sieve().passes(Classes::of(&word).as_ref()) && pattern.matches(&word)
-            };
+            let accepts = |pattern: Pattern| pattern.matches(&word);
             assert_eq!(
                 accepts(Pattern::wildcard(text.clone()).unwrap()),
                 expected,

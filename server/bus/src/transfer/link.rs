@@ -23,12 +23,6 @@ use tls::Certificates;
 const REQUEST: usize = 32 << 10;
 /// Longest word that is copied before it is sent.
 const MAX_COPIED_BYTES: usize = 256 << 10;
-/// Bytes after which the thread offers its processor. A core that wakes there might otherwise wait for a whole chunk.
-const TURN: usize = 4 << 10;
-/// A processor that returns later than this is busy. The thread would hardly advance if it went on offering it.
-const LATE_RETURN: Duration = Duration::from_micros(300);
-/// Pause of the offers after a late return, as a multiple of its delay.
-const OFFER_PAUSE: u32 = 20;
 /// Number of requests that may lack their reply.
 const WINDOW: usize = 16;
 /// Interval at which a waiting thread checks whether the move has ended.
@@ -47,7 +41,6 @@ pub struct Link {
     unsent: Vec<u8>,
     sent: u64,
     unanswered: usize,
-    next_offer: Instant,
     /// The first error. Nothing is sent after it.
     pub fault: Option<String>,
 }
@@ -72,7 +65,6 @@ impl Link {
             unsent: Vec::new(),
             sent: 0,
             unanswered: 0,
-            next_offer: Instant::now(),
             fault: None,
         }
     }
@@ -123,17 +115,6 @@ impl Link {
             framing.extend(b"\r\n");
         }
         self.unsent = framing;
-    }
-
-    fn offer_processor(&mut self) {
-        let now = Instant::now();
-        if now >= self.next_offer {
-            runtime::thread::yield_now();
-            let delay = now.elapsed();
-            if delay > LATE_RETURN {
-                self.next_offer = now + delay * OFFER_PAUSE;
-            }
-        }
     }
 
     fn send_part(&mut self, part: &[u8]) -> io::Result<()> {
@@ -198,11 +179,7 @@ impl Commands for Link {
         if words.iter().any(|word| word.len() > MAX_COPIED_BYTES) {
             return self.send_uncopied(words);
         }
-        let before = self.unsent.len();
         write_words(&mut self.unsent, words);
-        if before / TURN != self.unsent.len() / TURN {
-            self.offer_processor();
-        }
         if self.unsent.len() >= REQUEST {
             let mut unsent = std::mem::take(&mut self.unsent);
             let whole = unsent.len() - unsent.len() % REQUEST;

@@ -89,18 +89,6 @@ impl Buffers {
         Ok(buffers)
     }
 
-    /// As [`Buffers::bytes`], for reading.
-    pub(super) fn peek(&self, id: u16, len: usize) -> &[u8] {
-        if id >= self.known {
-            return &[];
-        }
-        // SAFETY: as in `bytes`.
-        unsafe {
-            let start = self.memory.start.as_ptr().add(usize::from(id) * self.size);
-            std::slice::from_raw_parts(start, len.min(self.size))
-        }
-    }
-
     /// First `len` bytes of buffer `id`, which the kernel has just filled.
     pub(super) fn bytes(&mut self, id: u16, len: usize) -> &mut [u8] {
         if id >= self.known {

@@ -195,28 +195,6 @@ impl Net {
         Ok(())
     }
 
-    /// Number of completions that [`Net::report`] will handle.
-    pub(crate) fn collected(&self) -> usize {
-        self.completions.len()
-    }
-
-    /// The unencrypted input that [`Net::report`] will deliver.
-    pub(crate) fn inputs(&self) -> impl Iterator<Item = (ConnId, &[u8])> + Clone {
-        self.completions.iter().filter_map(|completion| {
-            let (Token::Receive(index), len @ 1..) = (completion.token, completion.result) else {
-                return None;
-            };
-            let conn = self.ops.conns.at(index)?;
-            let bytes = self.buffers.peek(completion.buffer()?, len as usize);
-            self.ops
-                .conns
-                .get(conn)?
-                .tls
-                .is_none()
-                .then_some((conn, bytes))
-        })
-    }
-
     /// The second half of a turn: calls `on` with each event.
     pub(crate) fn report(&mut self, on: &mut Listener<'_>) -> usize {
         let mut completions = std::mem::take(&mut self.completions);
