@@ -82,9 +82,14 @@ class Cluster(contextlib.ExitStack):
         self.nodes: list[Node] = []
         shutil.rmtree(folder, ignore_errors=True)
 
+    def free_port(self) -> int:
+        """The port that the next server gets. It stays free until then."""
+        self.next_port = next(port for port in range(self.next_port, self.next_port + 300) if is_free(port) and is_free(port + BUS_OFFSET))
+        return self.next_port
+
     def server(self, program: str, options: Iterable[str] = ()) -> Node:
         """Starts a server that is no member."""
-        port = next(port for port in range(self.next_port, self.next_port + 300) if is_free(port) and is_free(port + BUS_OFFSET))
+        port = self.free_port()
         self.next_port = port + 1
         node = self.node_type(program, self.folder / str(port), port, options)
         self.callback(node.stop)
