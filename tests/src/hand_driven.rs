@@ -224,6 +224,14 @@ impl HandDriven {
             .hold(CoreId(core), Some(Point::BeforeFlush));
     }
 
+    /// Lets a core that hangs before a flush go on until its next one.
+    pub fn allow_one_flush(&mut self, core: u16) {
+        self.hang_when_woken(core);
+        self.settle();
+        self.hang_before_flush(core);
+        self.settle();
+    }
+
     /// Lets a core that hangs at the beginning of a tick go on until its next one.
     pub fn allow_one_tick(&mut self, core: u16) {
         for point in [Point::AfterTime, Point::BeforeTime] {

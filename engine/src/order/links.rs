@@ -278,7 +278,7 @@ impl Core {
         }
     }
 
-    fn register(&self, link: &Link) -> Registration {
+    pub(super) fn register(&self, link: &Link) -> Registration {
         self.participant
             .links
             .directory

@@ -325,6 +325,7 @@ impl Participant {
             OpKind::StillBlocked(_)
             | OpKind::Leave(_)
             | OpKind::Bar { .. }
+            | OpKind::Rehome { .. }
             | OpKind::Unlink
             | OpKind::LinkBarrier(_)
             | OpKind::ServeBlocked(_)
@@ -696,6 +697,7 @@ impl Participant {
                 }
             }
             OpKind::Leave(waiter) => self.leave_and_reply(waiter, &mut block.replies),
+            OpKind::Rehome { waiter, home } => answer_flag(self.rehome(waiter, home), block),
             OpKind::ShardTask => {
                 if let Payload::ShardTask(task) = block.take_payload(index) {
                     task.run(&mut self.shard, now);
@@ -775,6 +777,11 @@ fn previous_payload(block: &Block, index: usize) -> Option<&Payload> {
     block
         .payload(previous)
         .filter(|_| command_of(previous) == command_of(&block.ops[index]))
+}
+
+fn answer_flag(flag: bool, block: &mut Block) {
+    let reply = if flag { b":1\r\n" } else { b":0\r\n" };
+    block.replies.extend_from_slice(reply);
 }
 
 /// The lock keys in the words of a group's head.

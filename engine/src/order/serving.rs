@@ -262,8 +262,12 @@ impl Participant {
     /// Removes a blocked client, and sends this last answer to its home core.
     pub(super) fn dismiss(&mut self, seat: &Seat, kind: OpKind, reply: Vec<u8>, took: u64) {
         self.remove_waiter(&seat.waiter);
+        let Some(home) = seat.home else {
+            debug_assert!(matches!(kind, OpKind::Served(_)), "only a home ends a wait");
+            return self.shard.waiting.keep_reply(seat, reply);
+        };
         let block = Block::of_answer(kind, ReplyTo::Waiter(seat.waiter.id), reply, took);
-        self.late.push((seat.waiter.id.home(), block));
+        self.late.push((home, block));
     }
 
     fn serve_key(&mut self, name: &KeyName, holder: Option<Holder>, now: UnixMillis) -> Look {
@@ -275,9 +279,11 @@ impl Participant {
             let id = seat.waiter.id;
             if !self.serves_alone(&seat.waiter) {
                 // No command has made the key ready, or it would have served the client under its locks.
-                if self.notified.insert(id) {
+                if let Some(home) = seat.home
+                    && self.notified.insert(id)
+                {
                     let block = Block::of_answer(OpKind::Ready, ReplyTo::Waiter(id), Vec::new(), 0);
-                    self.late.push((id.home(), block));
+                    self.late.push((home, block));
                 }
                 return Look::Later;
             }

@@ -61,7 +61,7 @@ pub(super) fn reports_words(command: CommandId, caller: Caller) -> bool {
 
 /// State of a blocking command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+pub(super) enum State {
     /// It looks at its keys.
     Asked,
     /// It found nothing, and waits until all writes respect its link. See [`super::links`].
@@ -71,12 +71,14 @@ enum State {
     /// Its shards were asked to remove it, but one may have served it before. The number is that of the shards that have
     /// not removed it.
     Leaving(usize),
+    /// It is in the queues, and about to [move](super::moving_waits). The number is that of the shards that have not confirmed this.
+    Detaching(usize),
 }
 
 /// State of a blocking command on its home core.
 pub(super) struct Wait {
     command: CommandId,
-    client: Client,
+    pub(super) client: Client,
     socket: Descriptor,
     caller: Caller,
     db: DbIndex,
@@ -88,18 +90,20 @@ pub(super) struct Wait {
 
     pub(super) link: Link,
     /// True if it counts as a user of its link.
-    uses_link: bool,
+    pub(super) uses_link: bool,
     /// True if it looks at its keys in one operation, without a transaction.
     is_local: bool,
     /// False while it needs a link and has none.
     may_block: bool,
-    state: State,
+    pub(super) state: State,
     /// Set if the command has to end unless it is served first.
-    leaves: Option<UnblockReason>,
+    pub(super) leaves: Option<UnblockReason>,
     /// True if its deadline has passed before it was in its queues.
     is_overdue: bool,
     /// It is refused as soon as a key is ready for it.
     is_barred: bool,
+    /// True while its client wants to move to another core.
+    pub(super) is_moving: bool,
 }
 
 impl Wait {
@@ -123,6 +127,7 @@ impl Wait {
             leaves: None,
             is_overdue: false,
             is_barred: false,
+            is_moving: false,
         }
     }
 
@@ -268,6 +273,7 @@ impl Core {
                 ReplyTo::Waiter(id),
             );
         }
+        self.attach_wait(id);
         true
     }
 
@@ -308,7 +314,7 @@ impl Core {
     /// True if a command is in the queues of its keys, and is not ending.
     pub fn stands_in_line(&self, id: WaiterId) -> bool {
         let wait = self.waits.get(&id);
-        wait.is_some_and(|wait| wait.state == State::Waiting)
+        wait.is_some_and(|wait| matches!(wait.state, State::Waiting | State::Detaching(_)))
     }
 
     /// True if a command is not blocked yet, and so may look at its keys again.
@@ -356,6 +362,14 @@ impl Core {
                     self.conclude(id, why);
                 }
             }
+            (OpKind::Rehome { .. }, State::Detaching(shards)) if integer(reply) == Some(1) => {
+                wait.state = State::Detaching(shards - 1);
+                if !wait.is_moving || wait.leaves.is_some() {
+                    self.attach_wait(id);
+                }
+            }
+            // Its reply is on the way, or the shard will report the ready key again.
+            (OpKind::Rehome { .. } | OpKind::Ready, State::Detaching(_)) => {}
             // The command is ending. If it was served first, that answer will arrive.
             (OpKind::Leave(_) | OpKind::Ready, State::Leaving(_)) => {}
             _ => debug_assert!(false, "an answer without a request"),
@@ -497,7 +511,7 @@ impl Core {
         self.keep_or_finish(transaction);
     }
 
-    fn remove_wait(&mut self, id: WaiterId) -> Option<Wait> {
+    pub(super) fn remove_wait(&mut self, id: WaiterId) -> Option<Wait> {
         let wait = self.waits.remove(&id)?;
         if wait.uses_link {
             self.unlink(&wait.link);

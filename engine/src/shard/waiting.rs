@@ -33,13 +33,13 @@ use crate::keyspace::{DbIndex, Entry, Key};
 use crate::split_map::SplitMap;
 use crate::value::ValueRef;
 
-/// The id of a blocked command. The top 16 bits are the number of the core that has its client.
+/// The id of a blocked command. The top 16 bits are the number of the core on which it began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct WaiterId(pub u64);
 
 impl WaiterId {
-    /// The core that has the client. A blocked client does not move.
-    pub(crate) fn home(self) -> ShardId {
+    /// The core on which the command began.
+    fn first_home(self) -> ShardId {
         ShardId((self.0 >> 48) as u16)
     }
 }
@@ -160,6 +160,9 @@ impl Waiter {
 pub struct Seat {
     /// The command.
     pub waiter: Arc<Waiter>,
+    /// The core that has its client. `None` while the client moves.
+    pub home: Option<ShardId>,
+    partition: Partition,
     /// Its client may not run the command any more: it is refused as soon as a key is ready for it.
     pub is_barred: bool,
     /// Its place in the queues of the partition.
@@ -226,6 +229,8 @@ struct Room {
     distant: usize,
     /// Waiters that have a [`Timer`].
     timed: BTreeSet<WaiterId>,
+    /// Replies to clients that were served while they had no home.
+    kept_replies: Map<WaiterId, Vec<u8>>,
     next: Arrival,
 }
 
@@ -400,6 +405,8 @@ impl WaitTable {
             }
             Seat {
                 waiter: waiter.clone(),
+                home: Some(waiter.id.first_home()),
+                partition,
                 is_barred: false,
                 arrival: room.next,
             }
@@ -480,6 +487,19 @@ impl WaitTable {
             }
             None
         }))
+    }
+
+    /// Keeps the reply to a client without a home.
+    pub(crate) fn keep_reply(&mut self, seat: &Seat, reply: Vec<u8>) {
+        let room = self.rooms.at(seat.partition);
+        room.kept_replies.insert(seat.waiter.id, reply);
+    }
+
+    /// Takes the reply of [`WaitTable::keep_reply`].
+    pub(crate) fn take_kept_reply(&mut self, id: WaiterId) -> Option<Vec<u8>> {
+        let mut rooms = self.rooms.values_mut().iter_mut();
+        let room = rooms.find(|room| room.kept_replies.contains_key(&id))?;
+        room.kept_replies.remove(&id)
     }
 
     /// Searches the partitions for the seats of a waiter.

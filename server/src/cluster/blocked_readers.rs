@@ -15,6 +15,7 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
+use runtime::net::ConnId;
 
 impl CoreCluster {
     /// The redirection that replaces the reply to a blocked command, if its keys may be on another node now. If they were deleted
@@ -57,12 +58,16 @@ pub(super) fn refusal_across_slots(
 
 /// Routes the waits of `plain-port` again whose key is in an open slot and `may_have_left`, as the
 /// writes to a missing key go to the target. A wait for several keys stays: the target would refuse it.
-pub(crate) fn reroute_waits(core: &mut ServerCore, may_have_left: impl Fn(&[u8]) -> bool) {
+pub(crate) fn reroute_waits(
+    core: &mut ServerCore,
+    only: Option<ConnId>,
+    may_have_left: impl Fn(&[u8]) -> bool,
+) {
     let view = core.cluster.as_ref().map(|cluster| cluster.view.clone());
     let Some(view) = view.filter(|view| !view.migrating.is_empty()) else {
         return;
     };
-    core.redirect_waits(|client, command, args| {
+    core.redirect_waits(only, |client, command, args| {
         if !client.forwarding.takes_part() {
             return None;
         }

@@ -301,8 +301,8 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
             engine.shard().tracking.flushed();
         }
     }
-    redirect_blocked(core, &view);
-    reroute_waits(core, |key| !former.is_open(Slot::of(key)));
+    redirect_blocked(core, &view, None);
+    reroute_waits(core, None, |key| !former.is_open(Slot::of(key)));
     end_subscriptions(core, |slot| former.is_served(slot) && !view.is_served(slot));
     core.context.release_all(Hold::Cluster);
 }
@@ -336,8 +336,16 @@ pub(super) fn end_script_grace(core: &mut ServerCore) {
     set_script_view(core);
 }
 
+/// Redirects a blocked client whose slot was lost while it was on its way to this core.
+pub(crate) fn check_wait(core: &mut ServerCore, conn: ConnId) {
+    if let Some(view) = core.cluster.as_ref().map(|cluster| cluster.view.clone()) {
+        redirect_blocked(core, &view, Some(conn));
+        reroute_waits(core, Some(conn), |_| true);
+    }
+}
+
 /// Redirects the clients that wait for keys which this node does not serve any more.
-fn redirect_blocked(core: &mut ServerCore, view: &View) {
+fn redirect_blocked(core: &mut ServerCore, view: &View, only: Option<ConnId>) {
     let kind = endpoint_kind(&core.context.settings);
     // A failed cluster accepts no write that could end the wait.
     let service = match view.is_ok {
@@ -347,7 +355,7 @@ fn redirect_blocked(core: &mut ServerCore, view: &View) {
             allows_channels: false,
         },
     };
-    core.redirect_waits(|client, command, args| {
+    core.redirect_waits(only, |client, command, args| {
         let access = Access {
             writes: table().row(command).flags.contains(Flags::WRITE),
             reads_replicas: client.cluster.reads_replicas,

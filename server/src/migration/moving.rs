@@ -258,7 +258,9 @@ fn end_moving(
         let mover = moving.mover;
         let options = moving.options.clone();
         let open = move |core: &mut ServerCore| {
-            reroute_waits(core, |key| options.keys.iter().any(|moved| **moved == *key));
+            reroute_waits(core, None, |key| {
+                options.keys.iter().any(|moved| **moved == *key)
+            });
             core.migration.blocks.remove(mover);
             core.context.release_all(Hold::WriteBlock);
             core.migration.resume_moves(&mut core.context);

@@ -240,7 +240,8 @@ impl ServerCore {
     fn may_leave(&self, connection: &Connection) -> bool {
         connection.is_movable()
             && connection.mobility.rest == 0
-            && connection.hold == Hold::None
+            && (connection.hold == Hold::None || connection.has_movable_wait())
+            && !connection.is_held_for_handover()
             && connection.output.unsent() == 0
             && !connection.input.ends_in_long_argument()
             && self.checks.hanging().is_none()

@@ -7,19 +7,21 @@
 //!
 //! Invariants:
 //! - A client moves only while no command of it is unanswered, and nothing refers to it by its core and [`ConnId`].
-//!   `relocation.rs` takes care of clients that get pushes.
+//!   `relocation.rs` takes care of clients that get pushes, and `blocked/moving.rs` of a command that is blocked on keys.
 //! - The move has one position in the global order. Until then the old core keeps a stand-in for the client, so a question to all
 //!   cores, such as CLIENT LIST or CLIENT KILL, finds it exactly once.
 //! - Commands after the move have later positions than those before it.
 
+use super::blocked::moving::resume_wait;
 use super::core_state::CoreSessions;
 use super::users::update_user;
 use super::{Connection, Hold};
+use crate::cluster::core_state::check_wait;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::mail::{Mail, Request};
 use crate::core::output::Output;
-use engine::order::ShardId;
+use engine::order::{Detaching, MovingWait, ShardId};
 use engine::time::SteadyMillis;
 use runtime::net::{ConnId, Detachment, Stream};
 
@@ -56,7 +58,7 @@ enum Progress {
 impl Departures {
     /// Holds a client until it can move to the core `to`.
     pub(super) fn begin(&mut self, connection: &mut Connection, to: ShardId, now: SteadyMillis) {
-        connection.hold = Hold::Handover;
+        connection.hold_for_handover();
         self.leaving.push(Leaving {
             conn: connection.conn,
             to,
@@ -91,6 +93,9 @@ pub struct Handover {
     connection: Box<Connection>,
     /// Revision of the ACL users on the old core.
     users: u64,
+    /// `replica-read-only` on the old core. Core 0 gets a new configuration before the others.
+    was_read_only: bool,
+    wait: Option<MovingWait>,
 }
 
 impl Connection {
@@ -128,12 +133,10 @@ impl Connection {
             listing: _,
             monitoring: _,
         } = self;
-        // Its transaction or its subscriptions use links of this core.
-        let uses_links =
-            forwarding.takes_part() && (!transaction.is_idle() || pubsub.is_subscribed());
-        blocked.is_none()
+        (blocked.is_none() || self.has_movable_wait())
             && !transaction.is_running()
-            && !uses_links
+            && (transaction.is_idle() || !forwarding.takes_part())
+            && !(pubsub.is_subscribed() && forwarding.takes_part())
             && !replication.is_link()
             && !forwarding.has_leases()
             && !mobility.is_pinned
@@ -141,7 +144,7 @@ impl Connection {
     }
 
     /// A copy of the fields that CLIENT LIST, CLIENT KILL and ACL changes read.
-    fn stand_in(&self) -> Connection {
+    pub(super) fn stand_in(&self) -> Connection {
         let (socket, user) = (self.socket.clone(), self.login.user().clone());
         let (peer, local) = (socket.peer.clone(), socket.local.clone());
         let (conn, core, id) = (self.conn, self.core, self.id);
@@ -181,16 +184,20 @@ impl CoreSessions {
         if collects_pushes {
             connection.leave_pushes_to(&mut stand_in);
         }
+        let wait = self.take_wait(context, &connection, &mut stand_in);
         context.connections.add_stand_in(stand_in);
         context.tell_one(context.me(), move |core| match collects_pushes {
             true => _ = core.context.connections.unlist_stand_in(conn),
             false => _ = core.context.connections.remove_stand_in(conn),
         });
         let users = context.users.revision;
+        let was_read_only = context.settings.replication.read_only;
         let handover = Handover {
             socket,
             connection,
             users,
+            was_read_only,
+            wait,
         };
         context.send_mail(to, Mail::Request(Request::Handover(Box::new(handover))));
         context.statistics.counts.client_handovers += 1;
@@ -240,7 +247,7 @@ impl ServerCore {
             return Progress::Outdated;
         }
         let connection = context.connections.get_mut(conn);
-        let Some(connection) = connection.filter(|client| client.hold == Hold::Handover) else {
+        let Some(connection) = connection.filter(|client| client.is_held_for_handover()) else {
             return Progress::Outdated;
         };
         // The held commands of a client that has left need not wait for a move.
@@ -250,7 +257,12 @@ impl ServerCore {
         {
             return Progress::Outdated;
         }
-        let is_at_rest = connection.pipeline.is_idle();
+        let wait = connection
+            .waiter()
+            .map(|waiter| context.engine.detach_wait(waiter));
+        self.sessions.departures.is_imminent |= wait == Some(Detaching::Begun);
+        let is_at_rest =
+            connection.has_no_running_command() && wait.is_none_or(|wait| wait == Detaching::Done);
         let is_answered = is_at_rest && (connection.out.is_empty() || connection.is_addressed());
         // Until then the socket is watched, to notice a client that leaves.
         let was_reading = is_at_rest && connection.input.note_paused();
@@ -293,6 +305,8 @@ impl ServerCore {
             socket,
             mut connection,
             users,
+            was_read_only,
+            wait,
         } = handover;
         let conn = adopt(socket);
         let stand_in = connection.origin();
@@ -305,6 +319,16 @@ impl ServerCore {
         self.sessions.measure_memory(&self.context, &mut connection);
         let is_arriving = connection.is_arriving();
         self.context.connections.put(connection);
+        if let Some(wait) = wait {
+            self.adopt_wait(conn, wait);
+            // This core has checked its blocked clients before this one came, and the old core does so after it has left.
+            if users < self.context.users.revision
+                || was_read_only != self.context.settings.replication.read_only
+            {
+                self.check_wait_again(conn);
+            }
+            check_wait(self, conn);
+        }
         if !may_stay {
             self.kill(conn);
         } else if !is_arriving {
@@ -322,6 +346,7 @@ fn give_up_departure(context: &mut CoreContext, leaving: &Leaving, rest: u8) {
         connection.mobility.rest = rest;
         context.mark(&mut connection);
         context.connections.put(connection);
+        resume_wait(context, leaving.conn);
         context.release(leaving.conn, Hold::Handover);
     }
 }

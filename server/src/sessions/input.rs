@@ -667,7 +667,8 @@ impl ServerCore {
                 // The end of a hold is not enough: each short one would let more input in than has run.
                 if connection.input.is_paused
                     && !is_too_far_ahead(&self.context, &connection)
-                    && !matches!(connection.hold, Hold::Forwarding | Hold::Handover)
+                    && connection.hold != Hold::Forwarding
+                    && !connection.is_held_for_handover()
                 {
                     connection.input.is_paused = false;
                     if connection.forwarding.is_plain() {

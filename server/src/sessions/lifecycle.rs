@@ -372,7 +372,7 @@ impl ServerCore {
     /// True if something may continue once a buffer was sent to `conn`.
     pub fn waits_for_output(&self, conn: ConnId) -> bool {
         let connection = self.context.connections.get(conn);
-        connection.is_none_or(|it| it.has_to_read() || it.hold == Hold::Handover || awaits_room(it))
+        connection.is_none_or(|it| it.has_to_read() || it.is_held_for_handover() || awaits_room(it))
     }
 
     /// Sets the number of bytes that the runtime still has to send to `conn`. Called after a buffer was sent.

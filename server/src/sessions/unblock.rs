@@ -22,12 +22,25 @@ pub(crate) struct Unblock {
     pub(crate) why: UnblockReason,
 }
 
+/// The answer of a core to an [`Unblock`].
+#[derive(PartialEq, Eq)]
+enum Finding {
+    /// The client is not on this core, is not blocked, or its command is ending already.
+    Nothing,
+    /// The client is blocked, and has just left for another core.
+    Moving,
+    /// This core will reply.
+    Ending,
+}
+
 impl Unblock {
     /// Asks all cores to end the blocked command of the client with this ID.
     pub(crate) fn send(self, context: &mut CoreContext, id: u64) {
         let unblock = move |core: &mut ServerCore| core.unblock(id, self);
-        context.ask_each(unblock, move |core, will_reply| {
-            if !will_reply.contains(&true) {
+        context.ask_each(unblock, move |core, findings| {
+            if findings.contains(&Finding::Moving) {
+                self.send(&mut core.context, id);
+            } else if !findings.contains(&Finding::Ending) {
                 core.reply_to_unblock(self.waiting, false);
             }
         });
@@ -79,28 +92,30 @@ impl Unblocks {
 }
 
 impl ServerCore {
-    /// Asks for the end of the blocked command of the client with this ID. Returns true if this core will reply to `request`, and
-    /// false if the client is not on this core, is not blocked, or its command is ending already.
-    fn unblock(&mut self, id: u64, request: Unblock) -> bool {
+    /// Asks for the end of the blocked command of the client with this ID.
+    fn unblock(&mut self, id: u64, request: Unblock) -> Finding {
         let client = self.context.connections.find(id);
         let Some(client) = client.filter(|client| client.blocked.is_some()) else {
-            return false;
+            return Finding::Nothing;
         };
         let conn = client.conn;
+        if self.context.connections.get(conn).is_none() {
+            return Finding::Moving;
+        }
         if self.sessions.unblocks.0.contains_key(&conn.bits()) {
-            return false;
+            return Finding::Nothing;
         }
         // Such a command waits for the locks of the transaction, so it comes later, and could not be answered before.
         if matches!(request.waiting, Waiting::Piece(..)) && self.is_looking_at_keys(conn) {
-            return false;
+            return Finding::Nothing;
         }
         // The request is entered first, as the command may be answered during the call.
         self.sessions.unblocks.0.insert(conn.bits(), request);
         if self.cancel_wait_of(conn, request.why) {
-            return true;
+            return Finding::Ending;
         }
         self.sessions.unblocks.0.remove(&conn.bits());
-        false
+        Finding::Nothing
     }
 
     /// Replies to a CLIENT UNBLOCK of one of this core's clients.

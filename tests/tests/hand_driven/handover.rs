@@ -155,6 +155,31 @@ fn a_moving_client_loses_permissions() {
 }
 
 #[test]
+fn a_blocked_client_that_moves_ahead_of_a_new_configuration_is_checked() {
+    let mut server = HandDriven::new(3, Settings::default());
+    server.connect();
+    let mover = server.connect();
+    let operator = server.connect();
+    server.ask(operator, "REPLICAOF 127.0.0.1 1");
+    server.ask(operator, "CONFIG SET replica-read-only no");
+    assert_eq!(server.ask(mover, "BLPOP b 0"), "");
+    server.ask(operator, "WATCH to-stay");
+    server.ask(operator, "CONFIG SET replica-read-only yes serving-cores 1");
+
+    // Core 0 makes the change, but the operator's core does not spread it yet.
+    server.hang_before_flush(2);
+    server.ask(operator, "CONFIG SET replica-read-only no");
+    server.allow_one_flush(2);
+    assert_eq!(server.core_of(mover), 1);
+    (0..20).for_each(|_| server.pass(50));
+    assert_eq!(server.core_of(mover), 0);
+    server.hang(None);
+
+    assert_eq!(server.ask(operator, "RPUSH b x"), "+OK\r\n:1\r\n");
+    assert_eq!(server.take_text(mover), "*2\r\n$1\r\nb\r\n$1\r\nx\r\n");
+}
+
+#[test]
 fn a_moving_client_becomes_a_target_of_invalidations() {
     let mut scene = Scene::after(&["HELLO 3"]);
     assert_eq!(
@@ -315,4 +340,50 @@ fn a_moving_subscriber_is_counted_once_and_can_be_killed() {
         scene.server.ask(scene.observer, "PUBSUB CHANNELS"),
         "*0\r\n"
     );
+}
+
+#[test]
+fn a_blocked_client_is_found_at_each_step_of_its_move() {
+    // The observer's request, a part of its reply, and the beginning of the mover's reply after a further push.
+    let cases = [
+        ("RPUSH a early", ":1", "$5\r\nearly\r\n+PONG"),
+        ("INFO clients", "blocked_clients:1", "$4\r\nlate\r\n+PONG"),
+        ("CLIENT UNBLOCK 2", ":1", "*-1\r\n+PONG"),
+        ("ACL SETUSER ann -blmove", "+OK", "-NOPERM"),
+        ("CLIENT KILL ID 2", ":1", ""),
+    ];
+    for (line, answer, reply) in cases {
+        for flushes in 0..6 {
+            let lines = [
+                "ACL SETUSER ann on nopass +@all ~*",
+                "AUTH ann x",
+                "BLMOVE a b LEFT LEFT 0",
+            ];
+            let Scene {
+                mut server,
+                mover,
+                observer,
+            } = Scene::after(&lines);
+            server.hang_before_flush(1);
+            server.ask(mover, "PING");
+            (0..flushes).for_each(|_| server.allow_one_flush(1));
+            let mut answered = server.ask(observer, line);
+            server.hang(None);
+            server.settle();
+            answered += &server.take_text(observer);
+            assert!(answered.contains(answer), "{line}, {flushes}: {answered}");
+            server.ask(observer, "RPUSH a late");
+            let replied = server.take_text(mover);
+            assert!(replied.starts_with(reply), "{line}, {flushes}: {replied}");
+            assert_eq!(
+                server.ask(observer, "LLEN b") == ":1\r\n",
+                reply.starts_with('$'),
+                "{line}, {flushes}"
+            );
+            assert!(
+                reply.is_empty() || server.core_of(mover) == 0,
+                "{line}, {flushes}"
+            );
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! Many waiting clients: the cost of a job and of a change of the layout.
+//! Many waiting clients: the cost of a job and of a change of the layout, and their moves to other cores.
 
 use darter_tests::hand_driven::{ClientId, HandDriven};
 use darter_tests::instructions::with_counter;
@@ -45,7 +45,7 @@ impl Scene {
     fn serve_with(&mut self, cores: u16) {
         self.ask(&format!("CONFIG SET serving-cores {cores}"));
         (0..20).for_each(|_| self.server.pass(50));
-        assert_eq!(self.count("darter_serving_cores"), u64::from(cores));
+        assert_eq!(self.count("darter_active_cores"), u64::from(cores));
     }
 
     /// Pushes a job, which must go to this worker before the next command runs.
@@ -57,7 +57,7 @@ impl Scene {
 }
 
 #[test]
-fn workers_keep_their_places_in_line_when_the_layout_changes() {
+fn workers_keep_their_places_in_line_and_let_their_cores_park() {
     for line in [
         MOVE,
         POP,
@@ -94,21 +94,7 @@ fn a_push_to_many_workers_also_serves_those_who_wait_at_their_lists() {
 }
 
 #[test]
-fn a_worker_follows_the_layout_with_its_next_request() {
-    let mut scene = Scene::new(CORES, 16, POP);
-    scene.serve_with(1);
-    assert!(scene.count("darter_active_cores") > 1);
-    for number in 0..16 {
-        scene.give_job_to(number);
-        scene.server.ask(scene.workers[number], "BLPOP jobs 0");
-        assert_eq!(scene.server.core_of(scene.workers[number]), 0);
-    }
-    scene.serve_with(1);
-    assert_eq!(scene.count("darter_active_cores"), 1);
-}
-
-#[test]
-fn a_core_that_no_longer_serves_keeps_the_deadlines_and_watches_the_sockets_of_its_workers() {
+fn a_moved_worker_keeps_its_deadline_and_its_socket_is_watched() {
     let mut scene = Scene::new(CORES, 16, "BLPOP jobs own:# 2\r\nPING");
     scene.serve_with(1);
     for worker in scene.workers.split_off(8) {
@@ -127,7 +113,6 @@ fn transactions_keep_their_watches_and_let_their_cores_park() {
     let mut scene = Scene::new(CORES, 16, "WATCH a:# b:#\r\nMULTI\r\nINCR n:#");
     scene.ask("SET a:3 1");
     scene.serve_with(1);
-    assert_eq!(scene.count("darter_active_cores"), 1);
     scene.ask("SET b:4 1");
     scene.serve_with(CORES);
     scene.ask("SET a:5 1");

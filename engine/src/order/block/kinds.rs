@@ -2,6 +2,7 @@
 
 use crate::command::table::CommandId;
 use crate::key::partition::PartitionMask;
+use crate::key::placement::ShardId;
 use crate::order::core::Watching;
 use crate::shard::waiting::{Descriptor, WaiterId};
 use crate::shard::watch::WatcherId;
@@ -153,6 +154,13 @@ pub enum OpKind {
     StillBlocked(WaiterId),
     /// Remove a blocked client. Answers `:1` if the client was blocked here, else `:0`.
     Leave(WaiterId),
+    /// Change the core to which the reply of a blocked client goes. Answers as `Leave` does. See `crate::order::moving_waits`.
+    Rehome {
+        /// Id of the blocked client.
+        waiter: WaiterId,
+        /// `None` if the shard has to keep the reply for now.
+        home: Option<ShardId>,
+    },
     /// Refuse the blocked client as soon as a key is ready for it, or serve it again.
     Bar {
         /// Id of the blocked client.

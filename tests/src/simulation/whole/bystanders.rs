@@ -241,7 +241,7 @@ pub(super) fn add_large_value(scene: &mut Scene) {
     });
 }
 
-/// Workers wait while the layout changes. Each job reaches exactly one of them.
+/// Workers wait while the layout changes, and so move to other cores. Each job reaches exactly one of them.
 pub(super) fn add_idle_workers(scene: &mut Scene) {
     const WAITS: [&str; 4] = [
         "BLPOP rare 0",
@@ -252,9 +252,16 @@ pub(super) fn add_idle_workers(scene: &mut Scene) {
     let taken = Rc::new(RefCell::new(Vec::new()));
     for wait in WAITS {
         let taken = taken.clone();
+        let moved_waits = scene.moved_waits.clone();
         scene.add_client("idle worker", &["SELECT 1"], move |link, _| {
-            let job = last_line(&link.ask(wait)).to_owned();
+            // The reply to PING comes from the core on which the wait begins.
+            link.ask(&format!("PING\r\n{wait}"));
+            let core = link.socket.core();
+            let job = last_line(&link.reply()).to_owned();
             taken.borrow_mut().push(job);
+            if link.socket.core() != core {
+                moved_waits.update(|count| count + 1);
+            }
         });
     }
     scene.add_client("slow producer", &["SELECT 1"], |link, dice| {

@@ -75,6 +75,8 @@ pub(super) struct Scene {
     pub names: Rc<[String]>,
     /// The evicted keys of all databases, once the clients are done.
     pub evicted: Vec<String>,
+    /// Number of commands that blocked on one core, and were answered on another.
+    pub moved_waits: Rc<Cell<u64>>,
     disk: MemoryDisk,
     /// The test's own connection.
     control: Link,
@@ -112,6 +114,7 @@ impl Scene {
             names: names(&Placement::even(plan.shards), plan.shards.into()).into(),
             control: Link::new(server.connect(CoreId(0))),
             evicted: Vec::new(),
+            moved_waits: Rc::default(),
             contenders: Vec::new(),
             answered: Rc::default(),
             subscribers: Vec::new(),
@@ -483,6 +486,7 @@ impl Scene {
             count("tier_reads") > 0 && matches!(self.plan.layout, Layout::Shuffled(_));
         let moved = info.matches("keys_held_by=").count() - info.matches("keys_held_by=0").count();
         figures.extend([
+            ("blocked clients that moved", self.moved_waits.get()),
             (
                 "moved files of a tier",
                 if moves_files { moved as u64 } else { 0 },

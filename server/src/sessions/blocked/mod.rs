@@ -3,6 +3,8 @@
 //! Invariant: the hold of a connection is `Hold::Blocked` exactly while `Connection::blocked` is set, unless the connection is
 //! about to be closed. During that time its deadline, if any, is in [`Deadlines`].
 
+pub(super) mod moving;
+
 use super::core_state::CoreSessions;
 use super::gates::Stop;
 use super::{Connection, Hold};
@@ -41,7 +43,7 @@ enum Awaited {
 }
 
 /// State of a blocked command.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Blocked {
     awaited: Awaited,
     /// Place of the command in the connection's pipeline.
@@ -49,6 +51,8 @@ pub struct Blocked {
     deadline: Option<SteadyMillis>,
     /// Error reply for the case that the command ends without being served. Few clients ever have one.
     refusal: Option<Box<Refusal>>,
+    /// True while the client is being handed over to another core.
+    is_moving: bool,
 }
 
 /// Reason why a blocked command ends with an error.
@@ -125,17 +129,10 @@ impl Blocked {
 }
 
 impl Connection {
-    /// The ID of its command, if that is blocked on keys.
-    pub(super) fn waiter(&self) -> Option<WaiterId> {
-        match self.blocked.as_ref()?.awaited {
-            Awaited::Keys(waiter) => Some(waiter),
-            _ => None,
-        }
-    }
-
     /// True if a blocking command waits for keys, or for an event that lets it look at them.
     pub(super) fn awaits_element(&self, context: &CoreContext) -> bool {
         match &self.blocked {
+            Some(blocked) if blocked.is_moving => false,
             Some(Blocked {
                 awaited: Awaited::Keys(waiter),
                 ..
@@ -219,6 +216,7 @@ impl CoreSessions {
             place,
             deadline,
             refusal: None,
+            is_moving: false,
         });
     }
 
@@ -234,6 +232,9 @@ impl CoreSessions {
                 connection.pipeline.served();
             }
             self.deadlines.remove(blocked.deadline, conn);
+            if blocked.is_moving && connection.hold == Hold::Blocked {
+                connection.hold = Hold::Handover;
+            }
             context.release(conn, Hold::Blocked);
         }
     }
@@ -269,7 +270,7 @@ impl ServerCore {
     /// later ones are dropped, as in Redis. See [`ServerCore::answer`].
     pub(crate) fn drop_wait(&mut self, conn: ConnId) {
         let Some(blocked) = blocked_mut(&mut self.context, conn) else {
-            return;
+            return self.pass_on_to_wait(conn, ServerCore::drop_wait);
         };
         let (awaited, place) = (blocked.awaited, blocked.place);
         if let Awaited::End = awaited {
@@ -344,9 +345,9 @@ impl ServerCore {
         }
     }
 
-    fn check_wait_again(&mut self, conn: ConnId) {
+    pub(super) fn check_wait_again(&mut self, conn: ConnId) {
         let Some(mut connection) = self.context.connections.take(conn) else {
-            return;
+            return self.check_departed_wait_again(conn);
         };
         let (asked, _) = connection.pending.take();
         let refusal = connection
@@ -397,8 +398,10 @@ impl ServerCore {
     }
 
     /// Unblocks the clients that wait for keys and for whose command `redirect` returns an error. They stay connected.
+    /// With `only`, just that client is checked.
     pub(crate) fn redirect_waits(
         &mut self,
+        only: Option<ConnId>,
         redirect: impl Fn(&Connection, CommandId, &Args<'_>) -> Option<CommandError>,
     ) {
         let refusal = |client: &Connection| {
@@ -407,7 +410,11 @@ impl ServerCore {
             let error = redirect(client, client.last_command?, &client.pending.args())?;
             Some((client.conn, Refusal::Redirect(error)))
         };
-        let refused = Vec::from_iter(self.context.connections.iter().filter_map(refusal));
+        let clients = &self.context.connections;
+        let refused: Vec<_> = match only {
+            Some(conn) => clients.get(conn).and_then(refusal).into_iter().collect(),
+            None => clients.iter().filter_map(refusal).collect(),
+        };
         for (conn, refusal) in refused {
             self.refuse_wait(conn, refusal);
         }
@@ -416,7 +423,9 @@ impl ServerCore {
     fn refuse_wait(&mut self, conn: ConnId, refusal: Refusal) {
         let Some(blocked) = blocked_mut(&mut self.context, conn).filter(|it| !it.awaits_owner())
         else {
-            return;
+            return self.pass_on_to_wait(conn, move |core, conn| {
+                core.refuse_wait(conn, refusal.clone())
+            });
         };
         let awaited = blocked.awaited;
         // The error is set first, as the reply may be sent during the call.
