@@ -3,6 +3,7 @@
 //! CONFIG REWRITE has written two names that no parameter has any more, and such a file has to load. Flags and CONFIG refuse them.
 
 use super::toml_file;
+use data::resp::words;
 use std::ops::Range;
 use toml_edit::{Document, Key, TableLike};
 
@@ -48,7 +49,10 @@ fn first_words(text: &[u8]) -> impl Iterator<Item = (Range<usize>, &'static str)
         let rest = line.trim_ascii_start();
         let word = rest.split(u8::is_ascii_whitespace).next()?;
         let start = line_end - rest.len();
-        Some((start..start + word.len(), new_name(word)?))
+        let [name] = &words::split(word).ok()?[..] else {
+            return None;
+        };
+        Some((start..start + word.len(), new_name(name)?))
     })
 }
 
@@ -60,7 +64,12 @@ fn add_keys(table: &dyn TableLike, path: &[String], names: &mut Vec<(Range<usize
             Some(inner) => add_keys(inner, &[path, &[key.to_owned()]].concat(), names),
             None => {
                 let span = table.key(key).and_then(Key::span);
-                names.extend(span.zip(new_name(key.as_bytes())));
+                // The names of tables may be the first parts of a name, and the longest name counts.
+                let new = (0..=path.len()).find_map(|skipped| {
+                    let parts = [&path[skipped..], &[key.to_owned()]].concat();
+                    new_name(parts.join("-").as_bytes())
+                });
+                names.extend(span.zip(new));
             }
         }
     }
@@ -85,6 +94,14 @@ mod tests {
             (
                 "threads.shards=4 # shards\n'local_client_shards' = 2\n",
                 "threads.cores=4 # shards\nserving-cores = 2\n",
+            ),
+            (
+                "shards = 4\nlocal-client.shards = 2\n",
+                "cores = 4\nlocal-client.serving-cores = 2\n",
+            ),
+            (
+                "\"shards\" 4\n'local-client-shards' 2\n",
+                "cores 4\nserving-cores 2\n",
             ),
         ] {
             std::fs::write(&path, old).expect("the directory is writable");
