@@ -38,19 +38,20 @@ fn add_sections(text: &str, sections: &mut BTreeMap<String, Section>) -> Result<
     let mut parser = Ini::new_cs();
     parser.set_multiline(true);
     parser.set_inline_comment_symbols(Some(&[]));
-    for (title, values) in BTreeMap::from_iter(parser.read(text.replace('\r', "\n"))?) {
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    for (title, values) in BTreeMap::from_iter(parser.read(text)?) {
         let title = Vec::from_iter(title.split_whitespace()).join(" ");
         let title = title.replace(['"', '\''], "");
         let name = title.strip_prefix("profile ").unwrap_or(&title);
         let section = sections.entry(name.to_owned()).or_default();
         for (name, value) in values {
             let (name, value) = (name.to_lowercase(), value.unwrap_or_default());
-            // Nested settings are the further lines of their parent's value.
-            for (inner, value) in value
-                .lines()
-                .skip(1)
-                .filter_map(|line| line.split_once('='))
-            {
+            // Nested settings are the further lines of their parent's value, whose first line is empty.
+            let (first, nested) = value.split_once('\n').unwrap_or_default();
+            if !first.is_empty() {
+                return Err(format!("the line below '{name}' in [{title}] is indented"));
+            }
+            for (inner, value) in nested.lines().filter_map(|line| line.split_once('=')) {
                 section.insert(format!("{name}.{}", inner.trim()), value.trim().to_owned());
             }
             section.insert(name, value);
@@ -184,6 +185,15 @@ mod tests {
             let found = profile(&lines.join(end)).expect("it has the profile");
             assert_eq!(found.value("key").as_deref(), Some("a=b#c"));
         }
-        assert!(profile("[mine]\n[").is_err());
+    }
+
+    #[test]
+    fn a_damaged_line_is_named() {
+        let error = |text| profile(text).expect_err("a line is damaged").to_string();
+        assert_eq!(error("[mine]\r\na = 1\r\n["), error("[mine]\na = 1\n["));
+        assert_eq!(
+            error("[mine]\nregion = own\n  output = json"),
+            "the line below 'region' in [mine] is indented"
+        );
     }
 }
