@@ -23,8 +23,8 @@ use std::sync::Arc;
 use crate::backlog::Backlog;
 use crate::offset::ReplicationOffset;
 
-/// Largest number of parts, which take 2.5 MiB.
-const MAX_PARTS: usize = 1 << 16;
+/// Largest number of parts, which take 5 MiB. Each copy between two writes adds two.
+const MAX_PARTS: usize = 1 << 17;
 
 /// A part of the stream that is contiguous in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -319,7 +319,7 @@ mod tests {
     fn a_full_trail_forgets_its_start_and_does_not_grow() {
         let mut log = Log::new(1 << 20);
         log.write(&b"a1".repeat(MAX_PARTS / 2 + 1));
-        assert_eq!(log.trail.allocated(), (5 << 19) + MAX_PARTS / 2);
+        assert_eq!(log.trail.allocated(), (5 << 20) + MAX_PARTS / 2);
         assert_eq!(log.read(1, 2), None);
         assert_eq!(log.read(2, 4), Some(b"a1".to_vec()));
     }

@@ -16,7 +16,7 @@ use crate::settings::Settings;
 const SEEK_WORK: usize = 200;
 /// Conditions with at most this many values are looked up before a search begins, as most partitions lack a rare label.
 const FEW_VALUES: usize = 8;
-/// Bytes of a posting, a member and a registration, with their shares of tree nodes and of the Bloom filter.
+/// Bytes of a posting, a member and a registration, with their shares of tree nodes.
 const POSTING_BYTES: usize = 48;
 const MEMBER_BYTES: usize = 112;
 const REGISTRATION_BYTES: usize = 160;

@@ -83,7 +83,7 @@ impl Screen {
             0,
         );
         let need = loop {
-            // Empty lines stand for heartbeats in the parts that come from the AOF.
+            // Replicas skip empty lines, so a stream that this server relays may have some.
             at += self.input[at..]
                 .iter()
                 .take_while(|byte| **byte == b'\n')
