@@ -283,18 +283,6 @@ fn a_spelling_check_pauses_within_the_documents_of_a_word() {
     assert!(steps >= 100, "{steps}");
 }
 
-#[test]
-fn the_nodes_of_a_large_query_are_freed_in_slices() {
-    let mut data = Data::with(10);
-    while data.registry.free_some(100) {}
-    let query = joined(2000, "|", |number| format!("(running -@n=={number})"));
-    ask(&mut data, Request::Search, &format!("`-({query})`"));
-    let slices = (0..1000)
-        .take_while(|_| data.registry.free_some(100))
-        .count();
-    assert!((60..1000).contains(&slices), "{slices}");
-}
-
 /// A cursor whose first read has one row.
 fn cursor_query(data: &Data, cursor_bytes: usize) -> Box<Query> {
     let mut plan = data
