@@ -68,14 +68,23 @@ impl CommandReader {
             None => Ok(Next::Incomplete),
             Some(b'#') => annotation(input),
             Some(b'*') => match self.parser.parse(input, &self.limits, spans)? {
-                Parsed::Complete { consumed } if !spans.is_empty() => {
-                    Ok(Next::Command { consumed })
-                }
+                Parsed::Complete { consumed } if !spans.is_empty() => command(input, consumed),
                 Parsed::Incomplete { .. } => Ok(Next::Incomplete),
                 Parsed::Complete { .. } | Parsed::Inline { .. } => Err(Malformed),
             },
             Some(_) => Err(Malformed),
         }
+    }
+}
+
+/// The parser skips the line end of a word without a look, as Redis does. But a power cut can leave a file with its full length and
+/// other bytes at its end, and only the last line end shows that. Such a command counts as torn if nothing follows it.
+#[inline]
+fn command(input: &[u8], consumed: usize) -> Result<Next, Malformed> {
+    match input.split_at(consumed) {
+        ([.., b'\r', b'\n'], _) => Ok(Next::Command { consumed }),
+        (_, []) => Ok(Next::Incomplete),
+        _ => Err(Malformed),
     }
 }
 
@@ -113,6 +122,15 @@ mod tests {
         assert_eq!(spans.len(), 2);
         let next = reader.next(&input[36..], &mut spans);
         assert_eq!(next, Ok(Next::Incomplete));
+    }
+
+    #[test]
+    fn a_command_whose_end_was_never_written_is_incomplete() {
+        let torn = b"*2\r\n$3\r\nDEL\r\n$4\r\nke\0\0\0\0";
+        let (mut reader, mut spans) = (CommandReader::default(), Vec::new());
+        assert_eq!(reader.next(torn, &mut spans), Ok(Next::Incomplete));
+        let longer = [torn, &b"*"[..]].concat();
+        assert_eq!(reader.next(&longer, &mut spans), Err(Malformed));
     }
 
     #[test]
