@@ -3,6 +3,7 @@
 //!
 //! Invariant: written data is durable after [`DiskFile::sync`]; a file's name is durable after [`Disk::sync_folder`].
 
+mod local;
 mod lock;
 mod mapping;
 #[cfg(any(test, feature = "simulation"))]
@@ -16,6 +17,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub use local::{FileStatus, FileTime, LocalDisk, LocalFile, LockedFile};
 pub use lock::FilesLock;
 pub use mapping::Mapping;
 #[cfg(any(test, feature = "simulation"))]

@@ -162,7 +162,7 @@ fn core_spec(cores: u16, settings: &Settings) -> Result<CoreSpec, String> {
     // A load or a shutdown would wait for that core. The journal has the acknowledged writes, as after a kill.
     spec.on_failure = |error| {
         tracing::warn!("The server can't go on, as {error}");
-        std::process::exit(1);
+        runtime::host::exit(1);
     };
     spec.backend = match settings.threads.io_backend {
         IoBackend::Auto => Backend::Auto,

@@ -5,7 +5,8 @@
 
 use std::convert::Infallible;
 use std::ops::Range;
-use std::sync::OnceLock;
+use std::ptr;
+use std::sync::atomic::{AtomicPtr, Ordering};
 
 use hashbrown::HashTable;
 
@@ -134,14 +135,27 @@ pub struct CommandTable {
     known: Vec<Option<CommandId>>,
 }
 
-static TABLE: OnceLock<CommandTable> = OnceLock::new();
+/// Invariant: it is null, or comes from a `&'static CommandTable`.
+static TABLE: AtomicPtr<CommandTable> = AtomicPtr::new(ptr::null_mut());
+
+#[inline]
+fn installed() -> Option<&'static CommandTable> {
+    // SAFETY: by the invariant of `TABLE`.
+    unsafe { TABLE.load(Ordering::Acquire).as_ref() }
+}
 
 /// The table of the process. Panics before [`install`].
 #[inline]
 pub fn table() -> &'static CommandTable {
-    TABLE
-        .get()
-        .expect("the command table is installed before anything runs")
+    installed().expect("the command table is installed before anything runs")
+}
+
+/// Exchanges the table of the process, for a simulation in which servers and Sentinels take turns on its only thread.
+pub fn exchange(new: Option<&'static CommandTable>) -> Option<&'static CommandTable> {
+    let former = installed();
+    let new = new.map_or(ptr::null(), ptr::from_ref);
+    TABLE.store(new.cast_mut(), Ordering::Release);
+    former
 }
 
 /// Builds the table of the process from these rows. Only the first call has an effect.
@@ -175,12 +189,15 @@ pub fn install_changed<E>(
     mode: Mode,
     change: impl FnOnce(&mut CommandTable) -> Result<(), E>,
 ) -> Result<&'static CommandTable, E> {
-    if let Some(table) = TABLE.get() {
+    if let Some(table) = installed() {
         return Ok(table);
     }
-    let mut table = CommandTable::new(rows, mode);
-    change(&mut table)?;
-    Ok(TABLE.get_or_init(|| table))
+    let mut new = CommandTable::new(rows, mode);
+    change(&mut new)?;
+    let new = Box::leak(Box::new(new));
+    // If another thread was faster, its table stays.
+    let _ = TABLE.compare_exchange(ptr::null_mut(), new, Ordering::AcqRel, Ordering::Acquire);
+    Ok(table())
 }
 
 impl CommandTable {

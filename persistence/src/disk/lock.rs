@@ -7,11 +7,11 @@
 //! A network file system keeps the locks of a folder on one machine. There, and wherever a folder can't be locked, the file
 //! `NAME.lock` is locked, too. It exists only while it is needed, or after a kill.
 
+use super::local::open_locked;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use crate::rdb::crc64::crc64;
@@ -65,7 +65,7 @@ impl FilesLock {
         if needs_file {
             let path = path.join(format!("{name}.lock"));
             // The kind of the error must not suggest that the folder can't be opened.
-            let Some(locked) = lock_file(&path).map_err(io::Error::other)? else {
+            let Some(locked) = open_locked(&path).map_err(io::Error::other)? else {
                 return Ok(None);
             };
             file = Some((locked, path));
@@ -92,7 +92,7 @@ impl FilesLock {
 }
 
 /// True if `path` still leads to the open file.
-fn is_at(file: &File, path: &Path) -> bool {
+pub(super) fn is_at(file: &File, path: &Path) -> bool {
     let identity = |data: fs::Metadata| (data.dev(), data.ino());
     file.metadata().ok().map(identity) == fs::metadata(path).ok().map(identity)
 }
@@ -108,19 +108,6 @@ fn lock_folder(folder: &File, name: &str) -> io::Result<bool> {
     control(folder, libc::F_OFD_SETLK, libc::F_RDLCK, byte)?;
     let obstacle = control(folder, libc::F_OFD_GETLK, libc::F_WRLCK, byte)?;
     Ok(i32::from(obstacle) == libc::F_UNLCK)
-}
-
-/// Creates and locks a file. None if another process holds the lock.
-fn lock_file(path: &Path) -> io::Result<Option<File>> {
-    let mut options = File::options();
-    options.write(true).create(true).truncate(false);
-    let file = options.mode(super::FILE_MODE).open(path)?;
-    match file.try_lock() {
-        // The former holder may have deleted the file since it was opened here.
-        Ok(()) => Ok(is_at(&file, path).then_some(file)),
-        Err(fs::TryLockError::WouldBlock) => Ok(None),
-        Err(fs::TryLockError::Error(error)) => Err(error),
-    }
 }
 
 /// Byte that represents a name. All versions must compute the same one.
@@ -150,12 +137,12 @@ mod tests {
     #[test]
     fn a_lock_file_has_one_holder_and_is_deleted_with_the_lock() {
         let path = std::env::temp_dir().join(format!("darter-{}.lock", std::process::id()));
-        let file = lock_file(&path).expect("the disk has space");
+        let file = open_locked(&path).expect("the disk has space");
         let lock = FilesLock {
             folder: None,
             file: Some((file.expect("it is free"), path.clone())),
         };
-        assert!(matches!(lock_file(&path), Ok(None)));
+        assert!(matches!(open_locked(&path), Ok(None)));
         drop(lock);
         assert!(!path.exists());
     }

@@ -11,7 +11,9 @@ use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{Disk, DiskFile, FilesLock, Mapping};
+use super::{
+    Disk, DiskFile, FileStatus, FileTime, FilesLock, LocalDisk, LocalFile, LockedFile, Mapping,
+};
 
 /// Free space that the disk reports. It is small, so that files which are sized by it can be copied quickly.
 const FREE_SPACE: u64 = 64 << 20;
@@ -34,7 +36,7 @@ pub struct MemoryDisk(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     /// See [`MemoryDisk::delay_syncs`].
-    sync_delay: Option<fn()>,
+    sync_delay: Option<Arc<dyn Fn() + Send + Sync>>,
     files: Vec<Contents>,
     names: OrderedMap<PathBuf, usize>,
     safe_names: OrderedMap<PathBuf, usize>,
@@ -50,6 +52,8 @@ struct Contents {
     /// Readers share the bytes until the next change, as a journal is opened once for each of its segments.
     bytes: Arc<Vec<u8>>,
     synced: usize,
+    /// Number of the step that has last changed the bytes.
+    modified: usize,
     /// Content of a mapped file, in place of `bytes`. A power cut loses all of it.
     mapping: Option<Arc<Mapping>>,
 }
@@ -64,6 +68,7 @@ impl Contents {
 }
 
 /// The content that a file had when it was opened for reading.
+#[derive(Debug)]
 struct FileBytes(Arc<Vec<u8>>);
 
 impl AsRef<[u8]> for FileBytes {
@@ -79,12 +84,21 @@ struct OpenFile {
 
 impl MemoryDisk {
     /// Calls `wait` before each sync of a file, so that other threads of a simulation can run meanwhile.
-    pub fn delay_syncs(&self, wait: fn()) {
-        self.state().sync_delay = Some(wait);
+    pub fn delay_syncs(&self, wait: impl Fn() + Send + Sync + 'static) {
+        self.state().sync_delay = Some(Arc::new(wait));
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn new_file(&self, path: &Path) -> io::Result<OpenFile> {
+        let mut state = self.state();
+        state.step()?;
+        let number = state.add(Contents::default());
+        state.rename(path, Some(number));
+        let disk = self.clone();
+        Ok(OpenFile { disk, number })
     }
 
     /// Content of a file, including unsynced bytes.
@@ -105,7 +119,7 @@ impl MemoryDisk {
         let number = state.add(Contents {
             bytes: Arc::new(bytes.to_vec()),
             synced: bytes.len(),
-            mapping: None,
+            ..Contents::default()
         });
         state.names.insert(path.to_owned(), number);
         state.safe_names.insert(path.to_owned(), number);
@@ -114,13 +128,16 @@ impl MemoryDisk {
     /// An independent disk with the files that a kill of their writer would leave.
     pub fn after_kill(&self) -> MemoryDisk {
         let state = self.state();
-        let mut copy = State::default();
+        let mut copy = State {
+            steps: state.steps,
+            ..State::default()
+        };
         for (name, number) in &state.names {
             let bytes = state.files[*number].shared();
             let number = copy.add(Contents {
                 synced: bytes.len(),
                 bytes,
-                mapping: None,
+                ..Contents::default()
             });
             copy.names.insert(name.clone(), number);
         }
@@ -168,7 +185,8 @@ fn change(names: &mut OrderedMap<PathBuf, usize>, name: PathBuf, number: Option<
 }
 
 impl State {
-    fn add(&mut self, contents: Contents) -> usize {
+    fn add(&mut self, mut contents: Contents) -> usize {
+        contents.modified = self.steps;
         self.files.push(contents);
         self.files.len() - 1
     }
@@ -215,12 +233,7 @@ impl State {
 
 impl Disk for MemoryDisk {
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        let mut state = self.state();
-        state.step()?;
-        let number = state.add(Contents::default());
-        state.rename(path, Some(number));
-        let disk = self.clone();
-        Ok(Box::new(OpenFile { disk, number }))
+        Ok(Box::new(self.new_file(path)?))
     }
 
     fn append(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
@@ -344,10 +357,57 @@ impl Disk for MemoryDisk {
     }
 }
 
+/// No other process uses this disk, so all its locks are free.
+impl LocalDisk for MemoryDisk {
+    fn status(&self, path: &Path) -> io::Result<FileStatus> {
+        let state = self.state();
+        let number = state.find(path)?;
+        Ok(FileStatus {
+            is_file: true,
+            inode: number as u64,
+            links: state.names.values().filter(|it| **it == number).count() as u64,
+            modified: FileTime {
+                seconds: 0,
+                nanos: state.files[number].modified as i64,
+            },
+        })
+    }
+
+    fn check_writable(&self, _: &Path) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn create_private(&self, path: &Path, _: &Path) -> io::Result<Box<dyn LocalFile>> {
+        if self.state().find(path).is_ok() {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        Ok(Box::new(self.new_file(path)?))
+    }
+
+    fn lock_file(&self, path: &Path) -> io::Result<Option<Box<dyn LockedFile>>> {
+        let found = self.state().find(path);
+        let number = found.or_else(|_| self.new_file(path).map(|file| file.number))?;
+        let disk = self.clone();
+        Box::new(OpenFile { disk, number }).lock().map(Some)
+    }
+}
+
+impl LocalFile for OpenFile {
+    fn sync_with_metadata(&mut self) -> io::Result<()> {
+        self.sync()
+    }
+
+    fn lock(self: Box<Self>) -> io::Result<Box<dyn LockedFile>> {
+        let bytes = self.disk.state().files[self.number].shared();
+        Ok(Box::new(Cursor::new(FileBytes(bytes))))
+    }
+}
+
 impl DiskFile for OpenFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         let mut state = self.disk.state();
         state.step()?;
+        state.files[self.number].modified = state.steps;
         Arc::make_mut(&mut state.files[self.number].bytes).extend_from_slice(bytes);
         Ok(())
     }
@@ -362,7 +422,7 @@ impl DiskFile for OpenFile {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        let delay = self.disk.state().sync_delay;
+        let delay = self.disk.state().sync_delay.clone();
         if let Some(wait) = delay {
             wait();
         }

@@ -22,7 +22,7 @@ const UNCHANGED: &str =
 /// # Errors
 /// All errors of the file in one message, in Redis's words.
 pub fn load(path: &Path, password: Option<&[u8]>, channels: NewChannels) -> Result<Users, String> {
-    let text = std::fs::read(path).map_err(|error| {
+    let text = runtime::host::disk().read_all(path).map_err(|error| {
         let path = path.display();
         format!(
             "Error loading ACLs, opening file '{path}': {}",

@@ -1,8 +1,6 @@
 //! Starts the server, or one of the command-line tools.
 
-mod serve;
-mod start;
-
+use darter::{serve, start};
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -20,8 +18,14 @@ fn main() -> ExitCode {
     if let Some(status) = tools::run(&program, &arguments, register) {
         return status;
     }
-    match start::launch(&program, arguments) {
-        Ok(launched) => serve::serve(launched),
+    let launched = start::configure(&program, arguments).and_then(|configured| {
+        // SAFETY: no other thread has started, and this one only has copies of the arguments and variables.
+        let prepared = unsafe { start::prepare_process(&program, &configured) }?;
+        Ok((configured, prepared))
+    });
+    match launched {
+        Ok((configured, mut prepared)) => serve::serve(configured, &mut prepared)
+            .map_or_else(|ended| ended.report(), |()| ExitCode::SUCCESS),
         Err(ended) => ended.report(),
     }
 }

@@ -1,6 +1,6 @@
 //! Starts the cores of a launched process, and cleans up after they have ended.
 
-use crate::start::Launched;
+use crate::start::Configured;
 use acl::start;
 use acl::users::Users;
 use bus::Node;
@@ -13,7 +13,8 @@ use engine::id::Id;
 use engine::keyspace::key::HashSeed;
 use launch::listeners::{LISTENERS, sockets};
 use launch::logging::{self, Role};
-use launch::{Ended, banner, listeners, open_files};
+use launch::shutdown_signals::Signal;
+use launch::{Ended, Prepared, banner, listeners, open_files};
 use peers::named_primary;
 use runtime::event_loop::available_cores;
 use runtime::random::random_bytes;
@@ -22,33 +23,79 @@ use sentinel::ChildSentinel;
 use server::core::process::Process;
 use server::cores::{Parts, RunningCores};
 use std::ffi::CString;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use storage::snapshot::job::unfinished_name;
 use tls::{Certificates, SharedTls};
 
-/// Runs the server until shutdown. Returns the exit status.
-pub(crate) fn serve(mut launched: Launched) -> ExitCode {
-    processor_lists(&launched.loaded.settings.threads).install();
-    match run(&mut launched) {
-        Ok(()) => {
-            launched.prepared.supervisor.stopping();
-            tracing::warn!("Darter is now ready to exit, bye bye...");
-            ExitCode::SUCCESS
+/// What a server has to do with the system that runs it.
+pub trait Supervision {
+    /// Called once the listeners are open.
+    fn listening(&mut self);
+
+    /// Passes each signal that asks for a shutdown to `receive`. If a second signal ends the process at once, it deletes the file
+    /// `half_written`.
+    ///
+    /// # Errors
+    /// The system can't create another thread.
+    fn forward_signals(
+        &self,
+        half_written: Option<CString>,
+        receive: Box<dyn Fn(Signal) + Send>,
+    ) -> Result<(), String>;
+
+    /// Called once the data is loaded.
+    fn ready(&self);
+
+    /// Called before an exit without a failure.
+    fn stopping(&self);
+}
+
+impl Supervision for Prepared {
+    fn listening(&mut self) {
+        self.write_pidfile();
+    }
+
+    fn forward_signals(
+        &self,
+        half_written: Option<CString>,
+        receive: Box<dyn Fn(Signal) + Send>,
+    ) -> Result<(), String> {
+        if let Some(file) = half_written {
+            self.signals.remove_at_once(file);
         }
-        Err(ended) => ended.report(),
+        self.signals.forward(receive)
+    }
+
+    fn ready(&self) {
+        self.supervisor.ready(false);
+    }
+
+    fn stopping(&self) {
+        self.supervisor.stopping();
     }
 }
 
-fn run(launched: &mut Launched) -> Result<(), Ended> {
-    let sentinel = launched.sentinel.take();
+/// Runs the server until shutdown.
+///
+/// # Errors
+/// The reason why it could not start, or has failed.
+pub fn serve(mut configured: Configured, supervision: &mut dyn Supervision) -> Result<(), Ended> {
+    processor_lists(&configured.loaded.settings.threads).install();
+    run(&mut configured, supervision)?;
+    supervision.stopping();
+    tracing::warn!("Darter is now ready to exit, bye bye...");
+    Ok(())
+}
+
+fn run(configured: &mut Configured, supervision: &mut dyn Supervision) -> Result<(), Ended> {
+    let sentinel = configured.sentinel.take();
     let is_sentinel = sentinel.is_some();
     let mut settings = match is_sentinel {
-        true => sentinel::core_settings(&launched.loaded.settings),
-        false => launched.loaded.settings.clone(),
+        true => sentinel::core_settings(&configured.loaded.settings),
+        false => configured.loaded.settings.clone(),
     };
-    let users = first_users(&settings, &launched.loaded.deferred)?;
+    let users = first_users(&settings, &configured.loaded.deferred)?;
     let cores = match settings.threads.cores {
         0 => automatic_cores(available_cores()),
         cores => cores,
@@ -59,9 +106,9 @@ fn run(launched: &mut Launched) -> Result<(), Ended> {
     let tier_files =
         storage::tier::file::create_all(&settings, if is_sentinel { 0 } else { cores })?;
     let listening = listeners::open(&settings).map_err(|why| why.0)?;
-    launched.prepared.write_pidfile();
+    supervision.listening();
     sentinel::reap_orphans()?;
-    let child = launched.child.take();
+    let child = configured.child.take();
     let known = child.map_or(Ok(None), ChildSentinel::start)?;
     let inquiry = match is_sentinel {
         true => None,
@@ -71,7 +118,7 @@ fn run(launched: &mut Launched) -> Result<(), Ended> {
     let settings = Arc::new(settings);
     banner::show_logo(&settings, cores as usize, is_sentinel);
     banner::server_initialized();
-    let process = new_process(cores, exchange, certificates, launched)?;
+    let process = new_process(cores, exchange, certificates, configured)?;
     process.acl.begin_with(users);
     if let Some(inquiry) = inquiry {
         process.replication.join_group(inquiry);
@@ -88,19 +135,16 @@ fn run(launched: &mut Launched) -> Result<(), Ended> {
     banner::cores_running(cores, process.instance.on_epoll.load(Ordering::Relaxed));
     process.threads.allocations.note_thread();
     process.records.memory.thread_started();
-    if let Ok(file) = CString::new(unfinished_name())
-        && !is_sentinel
-    {
-        launched.prepared.signals.remove_at_once(file);
-    }
+    let half_written = CString::new(unfinished_name())
+        .ok()
+        .filter(|_| !is_sentinel);
     let signalled = process.clone();
-    launched.prepared.signals.forward(move |signal| {
-        tracing::warn!(
-            "{}",
-            signal.message(signalled.storage.loading.is_under_way())
-        );
+    let receive = move |signal: Signal| {
+        let is_loading = signalled.storage.loading.is_under_way();
+        tracing::warn!("{}", signal.message(is_loading));
         signalled.receive_signal(signal);
-    })?;
+    };
+    supervision.forward_signals(half_written, Box::new(receive))?;
     if let Some(node) = node {
         node.start(
             process.clone(),
@@ -110,7 +154,8 @@ fn run(launched: &mut Launched) -> Result<(), Ended> {
     }
     stored.load(&process, &settings)?;
     if !process.threads.are_ending() {
-        announce(launched);
+        announce(&configured.loaded.settings);
+        supervision.ready();
     }
     // This thread only waits from now on. It has freed the buffers of the load since it last published its memory use.
     process.threads.allocations.note_thread();
@@ -170,9 +215,9 @@ fn new_process(
     cores: u16,
     exchange: Option<Arc<Exchange>>,
     certificates: Certificates,
-    launched: &Launched,
+    configured: &Configured,
 ) -> Result<Arc<Process>, String> {
-    let source = launched.loaded.source.clone();
+    let source = configured.loaded.source.clone();
     let run_id = Id::from_bits(random_bytes()?).as_str().to_owned();
     let mut process = Process::new(cores, HashSeed(random_u64()?), run_id, source);
     process.cluster = exchange;
@@ -192,12 +237,10 @@ fn remove_unfinished(process: &Process, settings: &Settings) {
     }
 }
 
-fn announce(launched: &Launched) {
-    let settings = &launched.loaded.settings;
+fn announce(settings: &Settings) {
     let listeners = LISTENERS.iter();
     let active = listeners.filter(|listener| (listener.address)(settings).is_some());
     active.for_each(|listener| banner::ready(listener.name));
-    launched.prepared.supervisor.ready(false);
 }
 
 fn random_u64() -> Result<u64, String> {

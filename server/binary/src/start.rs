@@ -19,34 +19,34 @@ use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::Path;
 
-/// A process that is ready to start its cores.
+/// A server or a Sentinel that has read its configuration.
 #[derive(Debug)]
-pub(crate) struct Launched {
+pub struct Configured {
     /// Configuration.
     pub(crate) loaded: Loaded,
     /// The Sentinel, in Sentinel mode.
     pub(crate) sentinel: Option<sentinel::Prepared>,
     /// The Sentinel that the server runs beside itself.
     pub(crate) child: Option<sentinel::ChildSentinel>,
-    /// Supervisor, signals and PID file. It comes last, as the PID file must be removed last.
-    pub(crate) prepared: Prepared,
+    /// True if the command line has named a file or a parameter.
+    has_arguments: bool,
 }
 
-/// Prepares the process according to its arguments. `program` is the name by which it was started.
+/// Reads and checks the configuration that the arguments name. `program` is the name by which the process was started.
 ///
 /// # Errors
 /// [`Ended`], also for `--version` and `--help`.
-pub(crate) fn launch(
+pub fn configure(
     program: &OsStr,
     arguments: impl IntoIterator<Item = OsString>,
-) -> Result<Launched, Ended> {
+) -> Result<Configured, Ended> {
     let mut sources = match command_line::parse(arguments) {
         Request::Version => return Err(Ended::Answered(version_line())),
         Request::Help => return Err(Ended::Answered(help::help())),
         Request::Run(sources) => sources,
     };
     sources.is_sentinel |= is_sentinel(program);
-    let is_configured = sources != command_line::Sources::default();
+    let has_arguments = sources != command_line::Sources::default();
     sources.defaults = load::defaults_file();
     let mode = match sources.is_sentinel {
         true => Mode::Sentinel,
@@ -68,17 +68,11 @@ pub(crate) fn launch(
     )
     .map_err(failed)?;
     start::check(&loaded.deferred.users).map_err(failed)?;
-    if loaded.settings.general.set_proc_title {
-        // SAFETY: there is one thread, as the module requires, and it only has copies of the arguments and variables.
-        unsafe { title::prepare(&program.to_string_lossy(), sources.is_sentinel) };
-    }
     resolve_sentinel_file(&mut loaded.settings);
     // A Sentinel's scripts may have paths relative to this directory.
     loaded.settings.general.dir.enter()?;
     let sentinel = match sources.is_sentinel {
         true => {
-            // SAFETY: there is one thread, as the module requires.
-            unsafe { sentinel::end_with_parent() }?;
             logging::set_role(logging::Role::Sentinel);
             Some(sentinel::prepare(&loaded)?)
         }
@@ -88,20 +82,39 @@ pub(crate) fn launch(
     let child = child.map(|file| {
         sentinel::ChildSentinel::check(file.as_path(), &loaded.settings, server::http::check_child)
     });
-    let child = child.transpose()?;
-    // SAFETY: there is one thread, as the module requires.
+    Ok(Configured {
+        child: child.transpose()?,
+        loaded,
+        sentinel,
+        has_arguments,
+    })
+}
+
+/// Sets up what a real process has beside the server: its title, its place in the background, its log and its signals.
+///
+/// # Safety
+/// The process has a single thread, which only has copies of the arguments and of the environment's variables.
+///
+/// # Errors
+/// The system refuses one of the steps.
+pub unsafe fn prepare_process(program: &OsStr, configured: &Configured) -> Result<Prepared, Ended> {
+    let (loaded, is_sentinel) = (&configured.loaded, configured.sentinel.is_some());
+    if is_sentinel {
+        // SAFETY: as the caller promises.
+        unsafe { sentinel::end_with_parent() }?;
+    }
+    if loaded.settings.general.set_proc_title {
+        // SAFETY: as the caller promises.
+        unsafe { title::prepare(&program.to_string_lossy(), is_sentinel) };
+    }
+    // SAFETY: as the caller promises.
     let prepared = unsafe { launch::prepare(&loaded.settings, Mapping::survive_fault) }?;
     title::show(&loaded.settings, loaded.source.title());
     if let Err(error) = oom_score::apply(&loaded.settings) {
         tracing::warn!("Unable to write oom_score_adj: {error}");
     }
-    banner::announce(&loaded, is_configured);
-    Ok(Launched {
-        loaded,
-        sentinel,
-        child,
-        prepared,
-    })
+    banner::announce(loaded, configured.has_arguments);
+    Ok(prepared)
 }
 
 /// Makes the path of `with-sentinel` absolute. Like that of the configuration file, it refers to the directory of the start.

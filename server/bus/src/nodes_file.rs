@@ -7,9 +7,9 @@
 use cluster::file::{Found, choose};
 use cluster::machine::Start;
 use config::replace::replace_through;
-use std::fs::{self, File, TryLockError};
-use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::MetadataExt;
+use persistence::disk::{LocalFile, LockedFile};
+use runtime::host::disk;
+use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 /// The locked file.
@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 pub(crate) struct NodesFile {
     /// Absolute, so that CONFIG SET dir does not separate the node from its file.
     pub(crate) path: PathBuf,
-    lock: File,
+    lock: Box<dyn LockedFile>,
     /// True if the current file may become the copy.
     is_good: bool,
 }
@@ -31,8 +31,9 @@ impl NodesFile {
         let shown = path.display();
         let failed = |error| format!("Can't use the cluster configuration file {shown}: {error}");
         let path = std::path::absolute(path).map_err(failed)?;
-        let is_new = !path.try_exists().map_err(failed)?;
-        let Some(mut lock) = lock(&path).map_err(failed)? else {
+        let status = disk().status(&path);
+        let is_new = status.is_err_and(|error| error.kind() == ErrorKind::NotFound);
+        let Some(mut lock) = disk().lock_file(&path).map_err(failed)? else {
             return Err(format!(
                 "The cluster configuration file {shown} is already used by a different node: give each node its own `dir` or \
                  `cluster-config-file`"
@@ -44,8 +45,8 @@ impl NodesFile {
             // Operators remove the file to make a node forget everything, so its copy must not return later.
             remove(&copy).map_err(failed)?;
         }
-        let (start, is_good) = match choose(Some(&text), fs::read(&copy).ok().as_deref(), uses_tls)
-        {
+        let copied = disk().read_all(&copy).ok();
+        let (start, is_good) = match choose(Some(&text), copied.as_deref(), uses_tls) {
             Found::Nothing => (Start::New, false),
             Found::Current(file) => (Start::File(file), true),
             Found::Before { file, fault } => {
@@ -77,35 +78,21 @@ impl NodesFile {
     /// # Errors
     /// The file has its old or its new content, but the new one may not be durable.
     pub(crate) fn save(&mut self, text: &str) -> io::Result<()> {
-        let mut prepare = |file: &File| {
+        let prepare = |file: Box<dyn LocalFile>| {
             // The lock belongs to the file, not to its name.
-            file.try_lock()?;
+            let lock = file.lock()?;
             if self.is_good {
                 // Some file systems have no hard links. The node works without the copy.
                 let copy = self.path.with_added_extension("before");
-                let _ = remove(&copy).and_then(|()| fs::hard_link(&self.path, &copy));
+                let _ = remove(&copy).and_then(|()| disk().link(&self.path, &copy));
             }
-            Ok(())
+            Ok(lock)
         };
         let draft = self.path.with_added_extension("new");
-        let replaced = replace_through(&draft, &self.path, text.as_bytes(), &mut prepare)?;
-        (self.lock, self.is_good) = (replaced.file, true);
+        let replaced = replace_through(&draft, &self.path, text.as_bytes(), prepare)?;
+        (self.lock, self.is_good) = (replaced.prepared, true);
         replaced.synced
     }
-}
-
-/// Opens and locks the file. None if another process has the lock.
-fn lock(path: &Path) -> io::Result<Option<File>> {
-    let mut options = File::options();
-    let file = options.read(true).append(true).create(true).open(path)?;
-    match file.try_lock() {
-        Ok(()) => {}
-        Err(TryLockError::WouldBlock) => return Ok(None),
-        Err(TryLockError::Error(error)) => return Err(error),
-    }
-    // A running node may have replaced the file since it was opened here.
-    let is_current = file.metadata()?.ino() == fs::metadata(path)?.ino();
-    Ok(is_current.then_some(file))
 }
 
 /// Stores the content of a damaged file under a name that no file has yet.
@@ -113,10 +100,10 @@ fn keep_damaged(path: &Path, text: &[u8]) -> io::Result<PathBuf> {
     let mut number = 1_u64;
     loop {
         let name = path.with_added_extension(format!("damaged-{number}"));
-        match File::create_new(&name) {
+        match disk().create_private(&name, path) {
             Ok(mut file) => {
-                file.write_all(text)?;
-                return file.sync_all().map(|()| name);
+                file.write(text)?;
+                return file.sync_with_metadata().map(|()| name);
             }
             Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
             Err(error) => return Err(error),
@@ -125,7 +112,7 @@ fn keep_damaged(path: &Path, text: &[u8]) -> io::Result<PathBuf> {
 }
 
 fn remove(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
+    match disk().remove(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
@@ -134,6 +121,7 @@ fn remove(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     struct Folder(PathBuf);
 

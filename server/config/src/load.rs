@@ -116,7 +116,7 @@ pub fn load(sources: &Sources, stdin: &mut dyn Read) -> Result<Loaded, Fatal> {
     if let Some(path) = &sources.file {
         let unreadable =
             |error: std::io::Error| Fatal::Unreadable(path.clone(), os_text(&error).into());
-        let text = std::fs::read(path).map_err(unreadable)?;
+        let text = runtime::host::disk().read_all(path).map_err(unreadable)?;
         let absolute = std::path::absolute(path).map_err(unreadable)?;
         source = if toml_file::is_toml(&text) {
             Source::Toml(absolute)
@@ -165,7 +165,8 @@ impl Loader {
 
     /// Reads a file whose values take the place of the built-in defaults.
     fn defaults(&mut self, path: &Path) -> Result<(), Fatal> {
-        let text = std::fs::read(path)
+        let text = runtime::host::disk()
+            .read_all(path)
             .map_err(|error| Fatal::Unreadable(path.into(), os_text(&error).into()))?;
         self.text(&text, &Origin::File(Arc::from(path)))?;
         if let Some(user) = self.deferred.users.first() {
@@ -296,7 +297,8 @@ impl Loader {
         };
         self.depth += 1;
         for path in paths {
-            let text = std::fs::read(&path)
+            let text = runtime::host::disk()
+                .read_all(&path)
                 .map_err(|error| Fatal::Unreadable(path.clone(), os_text(&error).into()))?;
             self.text(&text, &Origin::File(Arc::from(path)))?;
         }

@@ -3,18 +3,15 @@
 //! Invariant: such files hold passwords, so other users can read neither the new file nor its draft.
 
 use parking_lot::Mutex;
-use persistence::disk::{Disk, RealDisk, folder_of};
-use std::fs::{self, File, Permissions};
-use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use persistence::disk::{LocalFile, folder_of};
+use runtime::host::{self, ProcessLocal};
+use runtime::thread::{lock, lock_within};
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-/// The mode of a file that only its owner can read and write.
-const PRIVATE: u32 = 0o600;
-
 /// Held while a temporary file exists. All threads of a process use the same name for it.
-static REPLACING: Mutex<()> = Mutex::new(());
+static REPLACING: ProcessLocal<Mutex<()>> = ProcessLocal::new(Mutex::new(()));
 
 /// Longest delay of the exit by a disk that does not respond.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -24,25 +21,25 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// # Errors
 /// The file has its old or its new content, but the new one may not be durable.
 pub fn replace(path: &Path, text: &[u8]) -> io::Result<()> {
-    let _replacing = REPLACING.lock();
-    let draft = path.with_added_extension(format!("{}.tmp", std::process::id()));
-    replace_through(&draft, path, text, &mut |_| Ok(()))?.synced
+    let _replacing = lock(REPLACING.get());
+    let draft = path.with_added_extension(format!("{}.tmp", host::process_id()));
+    replace_through(&draft, path, text, |_| Ok(()))?.synced
 }
 
 /// Waits for the file that is being replaced, and lets no other replacement begin. The exit of the process follows, which would
 /// leave a temporary file behind.
 pub fn end_replacements() {
-    match REPLACING.try_lock_for(EXIT_TIMEOUT) {
+    match lock_within(REPLACING.get(), EXIT_TIMEOUT) {
         Some(for_good) => std::mem::forget(for_good),
         None => tracing::warn!("A configuration file is still being saved. Exiting anyway."),
     }
 }
 
-/// A file that has taken the place of the old one.
+/// The outcome of a replacement whose new file has taken the place of the old one.
 #[derive(Debug)]
-pub struct Replaced {
-    /// The new file.
-    pub file: File,
+pub struct Replaced<T> {
+    /// The result of the step before the rename.
+    pub prepared: T,
     /// An error if a power cut can bring the old file back.
     pub synced: io::Result<()>,
 }
@@ -51,48 +48,35 @@ pub struct Replaced {
 ///
 /// # Errors
 /// The old file is unchanged.
-pub fn replace_through(
+pub fn replace_through<T>(
     draft: &Path,
     path: &Path,
     text: &[u8],
-    before_rename: &mut dyn FnMut(&File) -> io::Result<()>,
-) -> io::Result<Replaced> {
+    before_rename: impl FnOnce(Box<dyn LocalFile>) -> io::Result<T>,
+) -> io::Result<Replaced<T>> {
+    let disk = host::disk();
     // Someone may have opened the draft of an earlier attempt, so it is not used again.
-    let _ = fs::remove_file(draft);
-    let mut options = File::options();
-    let mut file = options
-        .write(true)
-        .create_new(true)
-        .mode(PRIVATE)
-        .open(draft)?;
-    keep_group(&file, path);
+    let _ = disk.remove(draft);
+    let mut file = disk.create_private(draft, path)?;
     let renamed = file
-        .write_all(text)
-        .and_then(|()| file.sync_all())
-        .and_then(|()| before_rename(&file))
-        .and_then(|()| fs::rename(draft, path));
+        .write(text)
+        .and_then(|()| file.sync_with_metadata())
+        .and_then(|()| before_rename(file))
+        .and_then(|prepared| disk.rename(draft, path).map(|()| prepared));
     if renamed.is_err() {
-        let _ = fs::remove_file(draft);
+        let _ = disk.remove(draft);
     }
-    renamed?;
-    let synced = RealDisk.sync_folder(folder_of(path));
-    Ok(Replaced { file, synced })
-}
-
-/// Gives `draft` the group and the mode of the old file, if that one keeps all others out. Such a mode was chosen on purpose.
-fn keep_group(draft: &File, path: &Path) {
-    if let Ok(old) = fs::metadata(path)
-        && old.mode() & 0o007 == 0
-        && fchown(draft, None, Some(old.gid())).is_ok()
-    {
-        // After a failure the file stays private.
-        let _ = draft.set_permissions(Permissions::from_mode(old.mode() & 0o770));
-    }
+    Ok(Replaced {
+        prepared: renamed?,
+        synced: disk.sync_folder(folder_of(path)),
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs::{self, Permissions};
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
     #[test]
     fn others_can_never_read_the_new_file() {

@@ -15,7 +15,6 @@ use super::{catalogue, migration, toml_file, toml_rewrite};
 use data::resp::words;
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
-use std::fs;
 use std::io;
 
 /// Comment above the lines that CONFIG REWRITE adds.
@@ -88,7 +87,7 @@ impl From<io::Error> for Fault {
 /// [`Fault`]; then the old file is unchanged.
 pub fn rewrite(settings: &Settings, source: &Source, extras: &Extras) -> Result<(), Fault> {
     let path = source.path().ok_or(Fault::NoFile)?;
-    let old = match fs::read(path) {
+    let old = match runtime::host::disk().read_all(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         read => migration::migrate(&read?),
     };
@@ -122,7 +121,7 @@ pub fn save_role(settings: &Settings, source: &Source) -> Result<(), Fault> {
         return Ok(());
     }
     // A missing file is an error: a new one with only the role would start a server without a password.
-    let old = fs::read(path)?;
+    let old = runtime::host::disk().read_all(path)?;
     let row = catalogue::find(b"replicaof").expect("the table has this parameter");
     // The operator may have changed the format, too.
     let new = if toml_file::is_toml(&old) {
@@ -345,6 +344,7 @@ mod tests {
     use super::*;
     use crate::example::{changed, read};
     use proptest::prelude::*;
+    use std::fs;
 
     fn rewritten(old: &str, settings: &Settings) -> String {
         String::from_utf8(text(old.as_bytes(), settings, &Extras::default())).expect("UTF-8")

@@ -10,7 +10,7 @@ use std::io::IsTerminal;
 /// Logs the version and the configuration, once the configuration is loaded.
 pub fn announce(loaded: &Loaded, configured: bool) {
     tracing::info!("oO0OoO0OoO0Oo Darter is starting oO0OoO0OoO0Oo");
-    let (bits, pid) = (usize::BITS, std::process::id());
+    let (bits, pid) = (usize::BITS, runtime::host::process_id());
     tracing::info!(
         "Darter version={VERSION}, compatible with Redis {}, bits={bits}, pid={pid}, just started",
         config::identity::redis_version()
@@ -36,7 +36,7 @@ pub fn show_logo(settings: &Settings, cores: usize, is_sentinel: bool) {
     let watched = settings.general.logfile.is_empty() && std::io::stdout().is_terminal();
     let is_for_people = settings.general.log_format == LogFormat::Legacy;
     if is_for_people && (settings.general.always_show_logo || watched) {
-        logging::raw(&logo(mode, port, cores, std::process::id()));
+        logging::raw(&logo(mode, port, cores, runtime::host::process_id()));
     } else {
         tracing::info!("Running mode={mode}, port={port}.");
     }

@@ -193,7 +193,7 @@ pub(crate) fn write_warning(
 fn line_of_now<'a>(level: Level, message: &'a dyn fmt::Display, fields: &'a [Field]) -> Line<'a> {
     let millis = runtime::clock::unix_now().0;
     Line {
-        pid: std::process::id(),
+        pid: runtime::host::process_id(),
         role: variant(
             &ROLE,
             [Role::Primary, Role::Replica, Role::Sentinel, Role::Starting],

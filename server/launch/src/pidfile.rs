@@ -30,7 +30,7 @@ impl PidFile {
     /// # Errors
     /// The file can't be written.
     pub fn write(path: PathBuf) -> io::Result<Self> {
-        let content = format!("{}\n", std::process::id());
+        let content = format!("{}\n", runtime::host::process_id());
         fs::write(&path, &content)?;
         if let Some(mode) = crate::file_modes::inherited(0o644) {
             // Monitors read it as other users. A file of another owner keeps its mode.

@@ -4,6 +4,7 @@ use crate::encrypted::Encrypted;
 use data::resp::command::request;
 use data::resp::value::Value;
 use data::resp::value_reader::{ValueLimits, ValueReader};
+use runtime::net::BlockingStream;
 use runtime::tls::Session;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -34,7 +35,7 @@ pub struct BlockingPeer {
 
 #[derive(Debug)]
 enum Socket {
-    Tcp(TcpStream),
+    Tcp(BlockingStream),
     Tls(Encrypted),
     Unix(UnixStream),
 }
@@ -71,11 +72,8 @@ impl BlockingPeer {
     ) -> io::Result<Self> {
         let mut last = io::Error::from(ErrorKind::NotFound);
         for address in addresses {
-            match TcpStream::connect_timeout(address, peer_options.timeout) {
+            match BlockingStream::connect(*address, peer_options.timeout) {
                 Ok(stream) => {
-                    // Only the delay of small writes depends on it.
-                    let _ = stream.set_nodelay(true);
-                    stream.set_read_timeout(Some(peer_options.timeout))?;
                     let socket = match session {
                         Some(session) => Socket::Tls(Encrypted::new(stream, session)?),
                         None => Socket::Tcp(stream),
@@ -119,7 +117,7 @@ impl BlockingPeer {
     pub fn closer(&self) -> io::Result<Closer> {
         match self.socket.get_ref() {
             Socket::Tcp(stream) | Socket::Tls(Encrypted { socket: stream, .. }) => {
-                stream.try_clone().map(Closer::Tcp)
+                stream.socket().try_clone().map(Closer::Tcp)
             }
             Socket::Unix(stream) => stream.try_clone().map(Closer::Unix),
         }
@@ -205,14 +203,13 @@ impl Read for Socket {
 
 impl Socket {
     fn set_timeout(&self, reads: Duration, writes: Duration) -> io::Result<()> {
-        let (reads, writes) = (Some(reads), Some(writes));
         match self {
-            Socket::Tcp(stream) | Socket::Tls(Encrypted { socket: stream, .. }) => stream
-                .set_read_timeout(reads)
-                .and_then(|()| stream.set_write_timeout(writes)),
+            Socket::Tcp(stream) | Socket::Tls(Encrypted { socket: stream, .. }) => {
+                stream.set_timeouts(reads, writes)
+            }
             Socket::Unix(stream) => stream
-                .set_read_timeout(reads)
-                .and_then(|()| stream.set_write_timeout(writes)),
+                .set_read_timeout(Some(reads))
+                .and_then(|()| stream.set_write_timeout(Some(writes))),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! TLS on a blocking socket.
 
+use runtime::net::BlockingStream;
 use runtime::tls::Session;
 use std::io::{self, Cursor, ErrorKind, Read, Write};
-use std::net::TcpStream;
 use tls::io_error;
 
 /// Largest number of bytes in one read or write of the socket.
@@ -11,7 +11,7 @@ const PIECE: usize = 64 << 10;
 /// An established connection. Errors of TLS itself have the kind `Other`.
 #[derive(Debug)]
 pub(crate) struct Encrypted {
-    pub(crate) socket: TcpStream,
+    pub(crate) socket: BlockingStream,
     session: Box<Session>,
     /// Decrypted bytes.
     unread: Cursor<Vec<u8>>,
@@ -21,7 +21,7 @@ pub(crate) struct Encrypted {
 
 impl Encrypted {
     /// Runs the handshake.
-    pub(crate) fn new(socket: TcpStream, session: Box<Session>) -> io::Result<Self> {
+    pub(crate) fn new(socket: BlockingStream, session: Box<Session>) -> io::Result<Self> {
         let mut new = Encrypted {
             socket,
             session,
@@ -108,7 +108,7 @@ impl Write for Encrypted {
 impl Drop for Encrypted {
     fn drop(&mut self) {
         // Sends close_notify or the alert, but does not wait for a peer that has stopped reading.
-        if self.socket.set_nonblocking(true).is_ok() {
+        if self.socket.socket().set_nonblocking(true).is_ok() {
             let _ = self.socket.write(&self.session.close());
         }
     }

@@ -12,13 +12,12 @@
 //! - An event never arrives during a call of the owner.
 
 use engine::time::SteadyMillis;
-use runtime::net::socket::connect_tcp;
+use runtime::net::socket::{connect_tcp, pair};
 use runtime::net::{ConnId, PeerAddr, Stream};
 use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::os::fd::{AsRawFd, OwnedFd};
-use std::os::unix::net::UnixStream;
+use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::time::Duration;
 use tls::Certificates;
@@ -358,12 +357,12 @@ impl<O> Link<O> {
         until: SteadyMillis,
         adopt: &mut impl FnMut(Stream) -> ConnId,
     ) -> io::Result<Opening> {
-        let (near, far) = UnixStream::pair()?;
+        let (near, far) = pair()?;
         let address = PeerAddr::Unix(Path::new("self").into());
-        let far = adopt(OwnedFd::from(far).into());
+        let far = adopt(far.into());
         let ends = Ends {
             descriptor: near.as_raw_fd(),
-            conn: adopt(OwnedFd::from(near).into()),
+            conn: adopt(near.into()),
             peer: address.clone(),
             local: address.clone(),
         };

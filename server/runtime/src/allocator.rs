@@ -258,6 +258,7 @@ pub struct Figures {
 
 /// Consistent statistics of one moment. Takes the allocator's locks: for reports, not for frequent calls.
 pub fn figures() -> Figures {
+    on_host!(|_, _| Figures::default());
     if epoch::advance().is_err() {
         return Figures::default();
     }
@@ -283,6 +284,7 @@ pub fn anonymous_rss() -> usize {
 }
 
 /// Bytes of resident memory.
+#[derive(Default)]
 pub struct Resident {
     /// As [`rss`].
     pub all: usize,
@@ -299,6 +301,7 @@ impl Resident {
 
 /// Reads the resident memory of the process.
 pub fn resident() -> Resident {
+    on_host!(|_, _| Resident::default());
     // The file stays open, as clients may take all descriptors.
     static STATM: LazyLock<Option<File>> = LazyLock::new(|| File::open("/proc/self/statm").ok());
     let mut text = [0; 128];

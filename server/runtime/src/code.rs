@@ -7,6 +7,7 @@ use rustix::mm::Advice;
 
 /// Releases the resident pages of all code and constants. To be called when the start is complete.
 pub fn release() {
+    simulated!();
     // Without /proc nothing is released.
     let maps = std::fs::read_to_string("/proc/self/maps").unwrap_or_default();
     for (start, len) in unchanged(&maps) {

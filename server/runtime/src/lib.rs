@@ -19,6 +19,7 @@
 //! - [`code`]: releases the memory of code that is no longer needed.
 //! - [`address_space`]: the limit of `ulimit -v`, under which the process reserves little.
 //! - [`clock`], [`thread`]: the server's only ways to read the time, to start a thread and to wait for one.
+//! - [`host`]: its only ways to reach its files, to learn its process ID and to exit.
 //! - [`counted`]: atomics whose cache lines a simulated machine follows.
 //! - `simulation`: a machine for tests, whose threads, clocks and sockets follow from a seed.
 
@@ -39,6 +40,16 @@ macro_rules! simulated {
     };
 }
 
+/// As `simulated!`, but only for a thread of a process on a simulated host, which may not see the real machine at all.
+macro_rules! on_host {
+    (|$machine:pat_param, $process:pat_param| $body:expr) => {
+        #[cfg(feature = "simulation")]
+        if let Some(($machine, $process)) = $crate::simulation::current_process() {
+            return $body;
+        }
+    };
+}
+
 pub mod address_space;
 pub mod allocations;
 pub mod allocator;
@@ -48,6 +59,7 @@ pub mod control_group;
 pub mod counted;
 pub mod cutoff;
 pub mod event_loop;
+pub mod host;
 pub mod huge_pages;
 pub mod latency;
 pub mod lending;

@@ -23,6 +23,22 @@ pub fn running_time() -> Duration {
     read_clock(ClockId::ThreadCPUTime)
 }
 
+/// Processor time in the kernel and in user space, as getrusage(2) reports it for `who`.
+pub fn system_and_user_time(who: libc::c_int) -> (Duration, Duration) {
+    on_host!(|_, _| Default::default());
+    // SAFETY: `rusage` consists of numbers, for which zeros are valid. The call fills it and keeps no pointer to it.
+    let usage = unsafe {
+        let mut usage: libc::rusage = std::mem::zeroed();
+        libc::getrusage(who, &mut usage);
+        usage
+    };
+    let duration = |time: libc::timeval| {
+        Duration::from_secs(time.tv_sec.max(0) as u64)
+            + Duration::from_micros(time.tv_usec.max(0) as u64)
+    };
+    (duration(usage.ru_stime), duration(usage.ru_utime))
+}
+
 /// The processors on which this process may run.
 #[derive(Clone, Debug)]
 pub struct OwnProcessors(Option<CpuSet>);

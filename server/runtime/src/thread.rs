@@ -170,9 +170,9 @@ pub fn receive_within<T>(channel: &Receiver<T>, span: Duration) -> Result<T, Rec
     channel.recv_timeout(span)
 }
 
-/// Locks a mutex whose holder may be interrupted at a [`Point`].
+/// Locks a mutex whose holder may wait for a disk, or be interrupted at a [`Point`].
 #[inline]
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     simulated!(|machine| {
         let guard = mutex.try_lock();
         let guard = guard.or_else(|| machine.wait_for(None, || mutex.try_lock()));
@@ -182,7 +182,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// As [`lock`], but gives up after `span`.
-pub(crate) fn lock_within<T>(mutex: &Mutex<T>, span: Duration) -> Option<MutexGuard<'_, T>> {
+pub fn lock_within<T>(mutex: &Mutex<T>, span: Duration) -> Option<MutexGuard<'_, T>> {
     simulated!(|machine| machine.wait_for(Some(span), || mutex.try_lock()));
     mutex.try_lock_for(span)
 }

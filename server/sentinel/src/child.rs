@@ -104,7 +104,7 @@ impl ChildSentinel {
         let mut command = Command::new(&self.program);
         command.arg(&self.file).current_dir(&self.folder);
         command.args(["--sentinel", "--daemonize", "no", "--supervised", "no"]);
-        command.env(PARENT, std::process::id().to_string());
+        command.env(PARENT, runtime::host::process_id().to_string());
         // The server's password is not meant for its Sentinel.
         command.env(PASSWORD_REQUIRED_BY, password_setting());
         command.stdin(Stdio::null());

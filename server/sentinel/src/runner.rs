@@ -162,7 +162,7 @@ impl Runner {
                 subject,
             } => self.log(level, &line, subject),
             Action::SetLogLevel(level) => self.set_log_level(&level),
-            Action::End { status } => std::process::exit(status),
+            Action::End { status } => runtime::host::exit(status),
             Action::Connect { .. }
             | Action::Send { .. }
             | Action::Close { .. }

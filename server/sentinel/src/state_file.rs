@@ -11,7 +11,8 @@ use config::directive::Directive;
 use config::replace::replace;
 use config::rewrite::{sentinel_text, with_sentinel_lines};
 use parking_lot::Mutex;
-use rustix::fs::{Access, access};
+use runtime::host::disk;
+use runtime::thread::lock;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
@@ -51,7 +52,7 @@ impl StateFile {
     ) -> Result<(StateFile, Vec<Directive>), String> {
         let folder = settings.general.dir.as_path();
         let beside = file.parent().unwrap_or(Path::new("/"));
-        let is_writable = |path: &Path| access(path, Access::WRITE_OK);
+        let is_writable = |path: &Path| disk().check_writable(path);
         let is_apart = match is_writable(file).and_then(|()| is_writable(beside)) {
             Ok(()) => false,
             Err(_) if is_writable(folder).is_ok() => true,
@@ -60,7 +61,7 @@ impl StateFile {
                     "Sentinel saves its state in its configuration file, but {} can't be written: {}. The folder {} can't be \
                      written either: let `dir` name one that can",
                     file.display(),
-                    io::Error::from(error),
+                    error,
                     folder.display()
                 ));
             }
@@ -75,7 +76,7 @@ impl StateFile {
             written: written.iter().map(|line| line.words.clone()).collect(),
             place,
             is_apart,
-            unedited: std::fs::read(file).ok().map(|text| Content::read(&text)),
+            unedited: disk().read_all(file).ok().map(|text| Content::read(&text)),
             users: Vec::new(),
         });
         let file = file.to_owned();
@@ -84,7 +85,7 @@ impl StateFile {
 
     /// Notes what the Sentinel runs with at its start, so that a save can tell what commands have changed since.
     pub(crate) fn note_start(&self, users: Vec<Vec<u8>>, lines: &[String]) {
-        let mut saved = self.saved.lock();
+        let mut saved = lock(&self.saved);
         saved.users = users;
         if let Some(unedited) = &mut saved.unedited {
             unedited.running = overlay::split(lines);
@@ -98,13 +99,13 @@ impl StateFile {
 
     /// True if a part of the state is in a separate file.
     pub(crate) fn has_separate_state(&self) -> bool {
-        let saved = self.saved.lock();
+        let saved = lock(&self.saved);
         saved.place.is_some()
     }
 
     /// Lets the next save overwrite the operator's edits of the configuration file.
     pub(crate) fn discard_edits(&self) {
-        self.saved.lock().unedited = None;
+        lock(&self.saved).unedited = None;
     }
 
     /// Replaces the saved state, and syncs it to disk. `users` are declarations without the word `user`, and `lines` those of
@@ -118,7 +119,7 @@ impl StateFile {
         users: Vec<Vec<u8>>,
         lines: &[String],
     ) -> io::Result<()> {
-        let mut saved = self.saved.lock();
+        let mut saved = lock(&self.saved);
         if !saved.is_apart {
             match self.save_in_configuration(&mut saved, settings, users, lines) {
                 Ok(()) => {
@@ -152,7 +153,7 @@ impl StateFile {
         users: Vec<Vec<u8>>,
         lines: &[String],
     ) -> io::Result<()> {
-        let old = match std::fs::read(&self.file) {
+        let old = match disk().read_all(&self.file) {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             read => read?,
         };

@@ -7,7 +7,8 @@ use crate::overlay;
 use config::directive::{Directive, Origin};
 use config::redis_file;
 use data::ordered::ColdSort;
-use std::fs::{File, TryLockError};
+use persistence::disk::LockedFile;
+use runtime::host::disk;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,7 +21,7 @@ const MOST: usize = 64;
 pub(crate) struct ClaimedFile {
     pub(crate) path: PathBuf,
     /// None if the folder can't be written, or if its file system has no locks.
-    _lock: Option<File>,
+    _lock: Option<Box<dyn LockedFile>>,
 }
 
 /// Paths of all state files. `first` is that of the configuration file's name in the folder.
@@ -34,14 +35,12 @@ fn paths(first: &Path) -> impl Iterator<Item = PathBuf> {
 impl ClaimedFile {
     /// Takes the file at `path`. None if another Sentinel uses it. Without locks that is assumed unless `is_likely_free`.
     fn take(path: PathBuf, is_likely_free: bool) -> Option<ClaimedFile> {
-        let mut options = File::options();
-        let lock = options.append(true).create(true);
-        let lock = lock.open(path.with_added_extension("lock")).ok();
-        match lock.as_ref().map(File::try_lock) {
-            Some(Ok(())) => Some(ClaimedFile { path, _lock: lock }),
-            Some(Err(TryLockError::WouldBlock)) => None,
-            _ => is_likely_free.then_some(ClaimedFile { path, _lock: None }),
-        }
+        let lock = match disk().lock_file(&path.with_added_extension("lock")) {
+            Ok(lock) => Some(lock?),
+            Err(_) if is_likely_free => None,
+            Err(_) => return None,
+        };
+        Some(ClaimedFile { path, _lock: lock })
     }
 
     /// Takes an existing state that no running Sentinel uses, preferably one that was saved with this port. One of another
@@ -55,7 +54,7 @@ impl ClaimedFile {
         written: &[Directive],
     ) -> Result<Option<(ClaimedFile, Vec<Directive>)>, String> {
         let mut found = Vec::new();
-        for path in paths(first).filter(|path| path.exists()) {
+        for path in paths(first).filter(|path| exists(path)) {
             let state = read(&path)?;
             let is_others = overlay::port(&state).is_some_and(|other| other != port);
             if !is_others || overlay::fits(written, &state) {
@@ -75,9 +74,9 @@ impl ClaimedFile {
     /// # Errors
     /// All names are in use.
     pub(crate) fn unused(first: &Path) -> io::Result<ClaimedFile> {
-        let places = paths(first).filter(|path| !path.exists());
+        let places = paths(first).filter(|path| !exists(path));
         let mut places = places.filter_map(|path| ClaimedFile::take(path, true));
-        let place = places.find(|place| !place.path.exists());
+        let place = places.find(|place| !exists(&place.path));
         place.ok_or_else(|| io::Error::other("too many Sentinels share the folder `dir`"))
     }
 
@@ -86,15 +85,19 @@ impl ClaimedFile {
     /// # Errors
     /// It still exists.
     pub(crate) fn remove(&self) -> io::Result<()> {
-        match std::fs::remove_file(&self.path) {
+        match disk().remove(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
     }
 }
 
+fn exists(path: &Path) -> bool {
+    disk().status(path).is_ok()
+}
+
 fn read(path: &Path) -> Result<Vec<Directive>, String> {
-    let text = std::fs::read(path);
+    let text = disk().read_all(path);
     let text = text.map_err(|error| format!("{} can't be read: {error}", path.display()))?;
     let lines = redis_file::directives(&text, Origin::File(Arc::from(path)));
     let lines: Result<Vec<Directive>, _> = lines.collect();

@@ -96,7 +96,7 @@ fn empty_and_replay(
         let result = result.unwrap_or_else(|error| Err(format!("Can't start a thread: {error}")));
         if let Err(why) = result {
             tracing::warn!(file = %core.context.settings.append_only.appenddirname, "{why}");
-            std::process::exit(1);
+            runtime::host::exit(1);
         }
         record_again(&mut core.context, waiting);
     };

@@ -196,7 +196,7 @@ fn begin_base(context: &mut CoreContext) {
     }
     let began = |core: &mut ServerCore| {
         label_rewrite(core);
-        let pid = std::process::id();
+        let pid = runtime::host::process_id();
         tracing::info!("Background append only file rewriting started by pid {pid}");
     };
     begin_save(context, claim, job, began, move |core, ended| {
@@ -353,7 +353,10 @@ fn switch_log_off(context: &mut CoreContext) {
         .saves
         .give_up(|it| it == Purpose::Rewrite)
     {
-        tracing::info!("Killing running AOF rewrite child: {}", std::process::id());
+        tracing::info!(
+            "Killing running AOF rewrite child: {}",
+            runtime::host::process_id()
+        );
     }
     let mut report = context.process.storage.append_only.report();
     report.phase = Phase::Off;

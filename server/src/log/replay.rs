@@ -238,7 +238,7 @@ fn replay_failed(context: &mut CoreContext, name: &str, error: &[u8]) {
     context.statistics.counts.unexpected_errors += 1;
     if context.settings.replication.propagation_error_behavior == PropagationError::Panic {
         tracing::warn!("The process ends, as propagation-error-behavior says");
-        std::process::exit(1);
+        runtime::host::exit(1);
     }
     // `json-source darter` lets a stored file load although a JSON write in it fails.
     let is_exact = context.settings.replication.json_source != JsonSource::Darter;

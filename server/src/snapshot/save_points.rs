@@ -64,7 +64,10 @@ pub(crate) fn save_in_background(
 ) {
     let job = Job::dump(Purpose::Background, &context.settings);
     let began = |core: &mut ServerCore| {
-        tracing::info!("Background saving started by pid {}", std::process::id());
+        tracing::info!(
+            "Background saving started by pid {}",
+            runtime::host::process_id()
+        );
         began(core);
     };
     begin_save(

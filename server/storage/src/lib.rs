@@ -27,7 +27,7 @@ use crate::snapshot::loading::Loading;
 use crate::snapshot::saves::Saves;
 use crate::tier::shared::SharedTier;
 use engine::time::UnixMillis;
-use persistence::disk::{Disk, RealDisk};
+use persistence::disk::LocalDisk;
 use runtime::clock::unix_now;
 use runtime::threads::Threads;
 use std::io::ErrorKind;
@@ -39,7 +39,7 @@ use std::time::Duration;
 pub struct Storage {
     threads: Arc<Threads>,
     /// Access to files.
-    pub disk: Arc<dyn Disk>,
+    pub disk: Arc<dyn LocalDisk>,
     /// State of snapshots.
     pub saves: Saves,
     /// The saved graphs of search indexes.
@@ -58,7 +58,7 @@ impl Storage {
     /// Creates the state, before any core runs. `run_id` seeds the generator of replication IDs.
     pub fn new(threads: Arc<Threads>, run_id: &str) -> Self {
         Storage {
-            disk: Arc::new(RealDisk),
+            disk: runtime::host::disk(),
             saves: Saves::new(threads.cores),
             append_only: AppendOnlyState::new(threads.cores),
             loading: Loading::new(threads.cores),

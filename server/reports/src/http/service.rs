@@ -143,7 +143,7 @@ pub fn start(
         }
         Err(error) => drop(failure.send(error)),
     })?;
-    started.recv().map_or(Ok(exchange), Err)
+    runtime::thread::receive(&started).map_or(Ok(exchange), Err)
 }
 
 impl Service {

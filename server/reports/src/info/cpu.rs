@@ -25,20 +25,8 @@ impl CpuTime {
     }
 
     fn of(who: libc::c_int) -> Self {
-        // SAFETY: `rusage` consists of numbers, for which zeros are valid. The call fills it and keeps no pointer to it.
-        let usage = unsafe {
-            let mut usage: libc::rusage = std::mem::zeroed();
-            libc::getrusage(who, &mut usage);
-            usage
-        };
-        let duration = |time: libc::timeval| {
-            Duration::from_secs(time.tv_sec.max(0) as u64)
-                + Duration::from_micros(time.tv_usec.max(0) as u64)
-        };
-        CpuTime {
-            system: duration(usage.ru_stime),
-            user: duration(usage.ru_utime),
-        }
+        let (system, user) = runtime::load::system_and_user_time(who);
+        CpuTime { system, user }
     }
 
     /// Adds another processor time.

@@ -54,7 +54,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     );
     text.line("atomicvar_api", "rust-core");
     text.line("gcc_version", "0.0.0");
-    text.line("process_id", std::process::id())
+    text.line("process_id", runtime::host::process_id())
         .gauge("redis_process_id");
     text.line("process_supervised", report.server.supervisor);
     text.line("run_id", &instance.run_id);

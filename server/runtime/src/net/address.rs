@@ -20,6 +20,7 @@ impl PeerAddr {
     /// # Errors
     /// The descriptor is no such socket.
     pub fn of_peer(fd: impl AsFd) -> std::io::Result<Self> {
+        on_host!(|machine, _| Ok(super::simulated::addresses(&machine, fd)?.0));
         match rustix::net::getpeername(&fd) {
             Ok(Some(address)) => Ok(Self::from_any(address)),
             Ok(None) | Err(_) => former_peer(fd).map(Self::from_any),
@@ -31,6 +32,7 @@ impl PeerAddr {
     /// # Errors
     /// The descriptor is no socket.
     pub fn of_local(fd: impl AsFd) -> std::io::Result<Self> {
+        on_host!(|machine, _| Ok(super::simulated::addresses(&machine, fd)?.1));
         Ok(Self::from_any(rustix::net::getsockname(fd)?))
     }
 

@@ -9,6 +9,7 @@
 
 mod address;
 mod aio;
+mod blocking;
 mod buffers;
 mod connection;
 mod direct;
@@ -41,6 +42,7 @@ mod turn;
 mod uring;
 
 pub use address::PeerAddr;
+pub use blocking::BlockingStream;
 pub use buffers::resident_receive_buffers;
 pub use event::{CloseReason, NetEvent};
 pub use eventfd::EventFd;

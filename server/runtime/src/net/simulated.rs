@@ -1,6 +1,8 @@
 //! Driver of a core's sockets on a [simulated machine](crate::simulation). It completes operations
 //! as io_uring does. An operation on any other socket never completes.
 
+use std::io;
+use std::net::{SocketAddr, TcpStream};
 use std::os::fd::{AsFd, AsRawFd, IntoRawFd, RawFd};
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,7 +14,7 @@ use super::buffers::Buffers;
 use super::epoll::{BUFFER_SHIFT, HAS_BUFFER, MORE, result_of};
 use super::kernel::{Completion, Operation, Span, Timeout};
 use super::token::Token;
-use crate::simulation::{Access, Backlog, Machine, Signal, Wire};
+use crate::simulation::{Access, Backlog, Machine, Process, Signal, Wire};
 
 /// Largest number of buffers that one connection fills in a turn.
 const MAX_BUFFERS_AT_ONCE: usize = 64;
@@ -24,6 +26,8 @@ struct Armed {
     operation: Operation,
     token: Token,
     wire: Option<Rc<Wire>>,
+    /// The connections that an accept takes.
+    backlog: Option<Rc<Backlog>>,
 }
 
 /// The operations of one core.
@@ -95,8 +99,15 @@ impl Simulated {
                     }
                 }
                 Operation::ReadFile { .. } => self.complete(token, -libc::EAGAIN, 0),
-                Operation::Watch(_) | Operation::Accept(_) | Operation::AcceptOnce(_) => {
-                    self.arm(operation, token, None)
+                Operation::Watch(_) => self.arm(operation, token, None),
+                Operation::Accept(fd) | Operation::AcceptOnce(fd) => {
+                    let backlog = Some(self.backlog_of(fd));
+                    self.armed.push(Armed {
+                        operation,
+                        token,
+                        wire: None,
+                        backlog,
+                    });
                 }
                 Operation::Receive(fd)
                 | Operation::ReceiveOnce(fd, _)
@@ -117,7 +128,21 @@ impl Simulated {
             operation,
             token,
             wire,
+            backlog: None,
         });
+    }
+
+    /// The backlog of a listener on the network, or else that to which the test adds this core's clients.
+    fn backlog_of(&self, listener: RawFd) -> Rc<Backlog> {
+        let Some(queue) = self.machine.sockets().accept_queue(listener) else {
+            return self.backlog.clone();
+        };
+        let news = self.machine.running().socket_news.clone();
+        let mut listening = queue.listening.borrow_mut();
+        if !listening.contains(&news) {
+            listening.push(news);
+        }
+        queue.backlog.clone()
     }
 
     /// Submits the pushed operations, lets other threads run, and completes what has become possible.
@@ -178,10 +203,10 @@ impl Simulated {
     }
 
     fn is_ready(&self, armed: &Armed) -> bool {
+        if let Some(backlog) = &armed.backlog {
+            return !backlog.borrow().is_empty();
+        }
         match (armed.operation, &armed.wire) {
-            (Operation::Accept(_) | Operation::AcceptOnce(_), _) => {
-                !self.backlog.borrow().is_empty()
-            }
             (_, None) => false,
             (Operation::SendPatient(..), Some(wire)) => wire.is_writable(),
             (_, Some(wire)) => wire.is_readable(),
@@ -213,7 +238,10 @@ impl Simulated {
                     Operation::AcceptOnce(_) => 1 + super::listener::TAKEN_IN_TURN,
                     _ => usize::MAX,
                 };
-                let backlog = self.backlog.clone();
+                let backlog = armed
+                    .backlog
+                    .clone()
+                    .expect("only an accept is ready without a wire");
                 for socket in (0..most).map_while(|_| backlog.borrow_mut().pop_front()) {
                     self.machine.access(&*backlog, Access::Write);
                     self.machine.charge(|costs| costs.connection);
@@ -301,10 +329,7 @@ pub(super) fn shut_down(machine: &Machine, socket: impl AsFd) {
 }
 
 /// The addresses of the client and of the server.
-pub(super) fn addresses(
-    machine: &Machine,
-    socket: impl AsFd,
-) -> std::io::Result<(PeerAddr, PeerAddr)> {
+pub(super) fn addresses(machine: &Machine, socket: impl AsFd) -> io::Result<(PeerAddr, PeerAddr)> {
     let wire = wire(machine, socket.as_fd().as_raw_fd()).ok_or(Errno::NOTCONN)?;
     Ok([wire.client_address, wire.server_address]
         .map(PeerAddr::Inet)
@@ -324,4 +349,46 @@ pub(super) fn read(
     let outcome = wire.receive(&mut into[before..]);
     into.truncate(before + outcome.unwrap_or(0));
     outcome
+}
+
+/// See [`super::socket::discard_input`].
+pub(super) fn discard_input(machine: &Machine, socket: impl AsFd) {
+    if let Some(wire) = wire(machine, socket.as_fd().as_raw_fd()) {
+        while let Ok(1..) = wire.receive(&mut [0; 4096]) {}
+    }
+}
+
+/// As connect(2) on a socket that blocks for at most `timeout`.
+pub(super) fn connect_and_wait(
+    machine: &Machine,
+    process: &Rc<Process>,
+    address: SocketAddr,
+    timeout: Duration,
+) -> io::Result<TcpStream> {
+    let socket = machine.sockets().connect(process, address);
+    let wire = wire(machine, socket.as_raw_fd()).expect("the socket is new");
+    let answered = machine.wait_for(Some(timeout), || wire.is_writable().then_some(()));
+    answered.ok_or(io::ErrorKind::TimedOut)?;
+    wire.send(&[])?;
+    Ok(socket.into())
+}
+
+/// As read(2) on a socket that blocks for at most `timeout`.
+pub(super) fn wait_and_read(
+    machine: &Machine,
+    socket: impl AsFd,
+    buffer: &mut [u8],
+    timeout: Duration,
+) -> io::Result<usize> {
+    let wire = wire(machine, socket.as_fd().as_raw_fd()).ok_or(Errno::NOTCONN)?;
+    if !wire.is_readable() {
+        machine.wait_for(Some(timeout), || wire.is_readable().then_some(()));
+    }
+    Ok(wire.receive(buffer)?)
+}
+
+/// As write(2). It never has to wait, as the network's send buffers have no limit.
+pub(super) fn write(machine: &Machine, socket: impl AsFd, bytes: &[u8]) -> io::Result<usize> {
+    let wire = wire(machine, socket.as_fd().as_raw_fd()).ok_or(Errno::NOTCONN)?;
+    Ok(wire.send(&[bytes])?)
 }

@@ -1,8 +1,9 @@
 //! Opens listening and connecting sockets, and sets socket options.
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ pub fn open_tcp(
     backlog: u32,
     keepalive: Option<Duration>,
 ) -> std::io::Result<OwnedFd> {
+    on_host!(|machine, process| machine.sockets().listen(&process, addr));
     let socket = listen_tcp(addr, false, backlog, keepalive)?;
     sockopt::set_socket_reuseport(&socket, true)?;
     Ok(socket)
@@ -33,6 +35,7 @@ pub fn open_own_tcp(
     backlog: u32,
     keepalive: Option<Duration>,
 ) -> std::io::Result<OwnedFd> {
+    on_host!(|machine, process| machine.sockets().listen(&process, addr));
     listen_tcp(addr, true, backlog, keepalive)
 }
 
@@ -80,6 +83,7 @@ fn bind_tcp(addr: SocketAddr, shared: bool) -> std::io::Result<OwnedFd> {
 /// # Errors
 /// No network leads to the address, or this machine does not have `source`.
 pub fn connect_tcp(to: SocketAddr, source: Option<IpAddr>) -> std::io::Result<OwnedFd> {
+    on_host!(|machine, process| Ok(machine.sockets().connect(&process, to)));
     let socket = tcp_socket(to, SocketFlags::NONBLOCK)?;
     simulated!(|machine| {
         crate::simulation::dial(&machine, socket.as_raw_fd(), to);
@@ -92,6 +96,25 @@ pub fn connect_tcp(to: SocketAddr, source: Option<IpAddr>) -> std::io::Result<Ow
         Ok(()) | Err(rustix::io::Errno::INPROGRESS) => Ok(socket),
         Err(error) => Err(error.into()),
     }
+}
+
+/// Opens two sockets that are connected to each other.
+///
+/// # Errors
+/// The process has no free descriptors.
+pub fn pair() -> std::io::Result<(OwnedFd, OwnedFd)> {
+    on_host!(|machine, process| Ok(machine.sockets().pair(&process)));
+    let (one, other) = UnixStream::pair()?;
+    Ok((one.into(), other.into()))
+}
+
+/// Resolves a host name. Waits for the name server, for seconds if it does not answer.
+///
+/// # Errors
+/// The name is unknown, or no name server answers.
+pub fn resolve(host: &str, port: u16) -> std::io::Result<Vec<SocketAddr>> {
+    on_host!(|machine, _| Ok(vec![(machine.sockets().resolve(host)?, port).into()]));
+    Ok((host, port).to_socket_addrs()?.collect())
 }
 
 /// Opens a unix socket that listens at `path`, and replaces any file there. `mode` sets its permission bits; None leaves them
@@ -179,6 +202,7 @@ pub(super) fn tune(fd: &OwnedFd, keepalive: Option<Duration>) {
 /// Reads and discards input before a close: the kernel resets a connection that is closed with unread input, and the peer could
 /// lose data it has not received yet. Stops after 4 MiB, as a peer may never stop sending.
 pub(super) fn discard_input(fd: &OwnedFd) {
+    on_host!(|machine, _| super::simulated::discard_input(&machine, fd));
     let mut buffer = [0; 16 << 10];
     for _ in 0..256 {
         let flags = rustix::net::RecvFlags::DONTWAIT;

@@ -11,13 +11,15 @@ use std::time::Duration;
 
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
+use engine::command::table;
 use engine::order::ShardId;
 use engine::random::Random;
 
 use super::costs::{Costs, span};
 use super::lines::{Access, Lines};
+use super::network::Network;
 use super::timed::{CodeTimer, Program, Scheduler, Timing};
-use super::{Backlog, Conditions, Defect, Point, Signal, Wire};
+use super::{Backlog, Conditions, Defect, Host, Point, Process, ProcessState, Signal, Wire};
 use crate::allocator::{self, Account};
 use crate::event_loop::CoreId;
 
@@ -25,6 +27,8 @@ use crate::event_loop::CoreId;
 const STACK_BYTES: usize = 2 << 20;
 /// Time between two looks of a core that spins. It is longer than the instruction, as each look is a switch of threads here.
 const PAUSE: Duration = Duration::from_nanos(200);
+/// ID of the first process of any host.
+const FIRST_PROCESS_ID: u32 = 100;
 
 thread_local! {
     /// The machine of the simulated thread that runs.
@@ -36,6 +40,13 @@ thread_local! {
 /// The machine of the calling thread, if that is simulated.
 pub(crate) fn current() -> Option<Rc<Machine>> {
     CURRENT.try_with(|it| it.borrow().clone()).ok()?
+}
+
+/// The machine and the process of the calling thread, if that runs on a simulated host.
+pub(crate) fn current_process() -> Option<(Rc<Machine>, Rc<Process>)> {
+    let machine = current()?;
+    let process = machine.running().process.clone()?;
+    Some((machine, process))
 }
 
 /// The reason why a thread does not run.
@@ -66,6 +77,8 @@ pub(crate) struct SimulatedThread {
     unparker: Signal,
     account: Cell<Account>,
     pub(super) program: Program,
+    /// None on a machine without hosts.
+    process: Option<Rc<Process>>,
     pub(super) processor_time: Cell<Duration>,
     /// Time for which it has waited for a processor or was stalled.
     pub(crate) waited: Cell<Duration>,
@@ -83,12 +96,21 @@ pub(crate) struct SimulatedThread {
 impl SimulatedThread {
     /// True if the thread can go on. It has to do so next, as the check may take a lock or an item.
     fn poll(&self, now: Duration) -> bool {
+        if self.is_stopped() {
+            return false;
+        }
         match self.wait.get() {
             Wait::Sleep(end) => end <= now,
             Wait::Event { timeout, .. } => {
                 self.has_event() || timeout.is_some_and(|timeout| timeout.end <= now)
             }
         }
+    }
+
+    /// True if its process is frozen or has ended.
+    fn is_stopped(&self) -> bool {
+        let process = self.process.as_ref();
+        process.is_some_and(|process| process.state.get() != ProcessState::Running)
     }
 
     /// True if the event has happened that the thread waits for. It must not be asked again before it has run.
@@ -124,8 +146,13 @@ pub(crate) struct Machine {
     pub(crate) wires: RefCell<BTreeMap<RawFd, Rc<Wire>>>,
     /// Number of threads that waiting connections have woken and that do not run yet, on a machine with costs.
     pub(crate) woken_to_accept: Cell<usize>,
-    /// The other hosts for which the test answers.
-    pub(super) hosts: RefCell<BTreeMap<SocketAddr, Rc<super::Dialled>>>,
+    /// The other servers for which the test answers, on a machine without hosts.
+    pub(super) scripted: RefCell<BTreeMap<SocketAddr, Rc<super::Dialled>>>,
+    pub(super) network: RefCell<Network>,
+    /// All processes that hosts have started.
+    processes: RefCell<Vec<Rc<Process>>>,
+    /// Start of the running thread's process.
+    process_start: Cell<Duration>,
 }
 
 impl Machine {
@@ -154,7 +181,10 @@ impl Machine {
             boot_time: Cell::new(since_epoch),
             wires: RefCell::default(),
             woken_to_accept: Cell::default(),
-            hosts: RefCell::default(),
+            scripted: RefCell::default(),
+            network: RefCell::default(),
+            processes: RefCell::default(),
+            process_start: Cell::default(),
         }
     }
 
@@ -163,7 +193,7 @@ impl Machine {
         self.dice.borrow_mut().below(bound)
     }
 
-    fn draw_span(&self, longest: Duration) -> Duration {
+    pub(super) fn draw_span(&self, longest: Duration) -> Duration {
         Duration::from_nanos(self.draw(longest.as_nanos() as u64 + 1))
     }
 
@@ -181,14 +211,64 @@ impl Machine {
         self.steps.get()
     }
 
-    /// Adds a thread, and returns the signal that unparks it.
+    /// Starts a process whose first thread runs `main`, which returns the exit status.
+    pub(super) fn start_process(
+        &self,
+        host: &Rc<Host>,
+        main: impl FnOnce() -> i32 + 'static,
+    ) -> Rc<Process> {
+        let id = FIRST_PROCESS_ID + self.processes.borrow().len() as u32;
+        let process = Rc::new(Process::new(host.clone(), id, self.now.get()));
+        self.processes.borrow_mut().push(process.clone());
+        let main = || crate::host::exit(main());
+        self.spawn_as(Program::Server, Some(process.clone()), "main", main);
+        process
+    }
+
+    /// Ends a process with the state `end`, unless it has ended before.
+    pub(super) fn end_process(&self, process: &Rc<Process>, end: ProcessState) {
+        if !process.is_alive() {
+            return;
+        }
+        process.state.set(end);
+        let is_own = |thread: &mut Rc<SimulatedThread>| {
+            let own = thread.process.as_ref();
+            own.is_some_and(|own| Rc::ptr_eq(own, process))
+        };
+        // A drop would unwind the thread.
+        let threads = &mut self.threads.borrow_mut();
+        threads.extract_if(.., is_own).for_each(std::mem::forget);
+        self.sockets().close_all(process);
+    }
+
+    /// Ends the process of the calling thread.
+    pub(crate) fn exit(&self, process: &Rc<Process>, status: i32) -> ! {
+        self.end_process(process, ProcessState::Exited(status));
+        self.suspend(Wait::Sleep(Duration::MAX));
+        unreachable!("no thread of an ended process runs again")
+    }
+
+    /// The living processes of a host.
+    pub(super) fn processes_of(&self, host: &Rc<Host>) -> Vec<Rc<Process>> {
+        let is_own = |process: &&Rc<Process>| Rc::ptr_eq(&process.host, host) && process.is_alive();
+        let all = self.processes.borrow();
+        all.iter().filter(is_own).cloned().collect()
+    }
+
+    pub(crate) fn has_process(&self, host: &Rc<Host>, id: u32) -> bool {
+        let processes = self.processes_of(host);
+        processes.iter().any(|process| process.id == id)
+    }
+
+    /// Adds a thread to the caller's process, and returns the signal that unparks it.
     pub(crate) fn spawn(&self, name: &str, work: impl FnOnce() + 'static) -> Signal {
-        self.spawn_as(Program::Server, name, work)
+        self.spawn_as(Program::Server, self.running().process.clone(), name, work)
     }
 
     pub(super) fn spawn_as(
         &self,
         program: Program,
+        process: Option<Rc<Process>>,
         name: &str,
         work: impl FnOnce() + 'static,
     ) -> Signal {
@@ -213,6 +293,7 @@ impl Machine {
         };
         let thread = Rc::new(SimulatedThread {
             program,
+            process,
             waited: Cell::default(),
             slice_end: Cell::default(),
             stopped: Cell::default(),
@@ -240,6 +321,7 @@ impl Machine {
     }
 
     pub(super) fn step(self: &Rc<Self>) -> bool {
+        self.sockets().deliver();
         let Some(thread) = self.choose() else {
             return false;
         };
@@ -247,7 +329,9 @@ impl Machine {
         thread.steps.update(|steps| steps + 1);
         let mut coroutine = thread.coroutine.take().expect("the thread is suspended");
         self.step_began.set(self.now.get());
-        match self.as_thread(&thread, || coroutine.resume(())) {
+        let result = self.as_thread(&thread, || coroutine.resume(()));
+        self.sockets().collect();
+        match result {
             CoroutineResult::Yield(wait) => {
                 thread.wait.set(wait);
                 thread.coroutine.set(Some(coroutine));
@@ -293,24 +377,34 @@ impl Machine {
         impl Drop for Entered<'_> {
             fn drop(&mut self) {
                 self.0.account.set(allocator::switch_account(self.1));
+                if let Some(process) = &self.0.process {
+                    process.table.set(table::exchange(None));
+                }
                 CURRENT.set(self.2.take());
             }
         }
 
         self.running.replace(Some(thread.clone()));
+        if let Some(process) = &thread.process {
+            table::exchange(process.table.get());
+            self.process_start.set(process.started);
+        }
         let account = allocator::switch_account(thread.account.get());
         let _entered = Entered(thread, account, CURRENT.replace(Some(self.clone())));
         work()
     }
 
     /// Unwinds the threads that still wait. After a failure they are leaked instead, as one may
-    /// hold a lock that another needs for its end. So they are in a build that can't unwind.
+    /// hold a lock that another needs for its end. So they are on hosts, and in a build that can't unwind.
     pub(super) fn end_threads(self: &Rc<Self>) {
         let threads = self.threads.take();
         let is_running_core = |thread: &Rc<SimulatedThread>| {
             thread.core.get().is_some() && !matches!(thread.wait.get(), Wait::Sleep(Duration::MAX))
         };
-        if cfg!(panic = "abort") || std::thread::panicking() || threads.iter().any(is_running_core)
+        if cfg!(panic = "abort")
+            || std::thread::panicking()
+            || threads.iter().any(is_running_core)
+            || !self.processes.borrow().is_empty()
         {
             self.wires.take();
             return std::mem::forget(threads);
@@ -538,16 +632,20 @@ impl Machine {
         self.conditions.defect == Some(Defect::LostWakeUps) && self.draw(16) == 0
     }
 
-    pub(super) fn skip_wait(&self, max_wait: Duration) -> bool {
+    /// The next end of a sleep, of a wait for at most `max_wait`, or of a segment's way.
+    pub(super) fn next_wake(&self, max_wait: Duration) -> Option<Duration> {
         let end = |thread: &Rc<SimulatedThread>| match thread.wait.get() {
+            _ if thread.is_stopped() => None,
             Wait::Sleep(end) => Some(end).filter(|end| *end < Duration::MAX),
             Wait::Event { timeout, .. } => Some(timeout.filter(|it| it.length <= max_wait)?.end),
         };
-        let Some(first) = self.threads.borrow().iter().filter_map(end).min() else {
-            return false;
-        };
-        self.now.update(|now| now.max(first));
-        true
+        let threads = self.threads.borrow();
+        let ends = threads.iter().filter_map(end);
+        ends.chain(self.sockets().next_delivery()).min()
+    }
+
+    pub(super) fn advance_to(&self, time: Duration) {
+        self.now.update(|now| now.max(time));
     }
 
     pub(crate) fn spend(&self, span: Duration) {
@@ -560,11 +658,7 @@ impl Machine {
     }
 
     pub(super) fn set_wall_clock(&self, change_millis: i64) {
-        let change = Duration::from_millis(change_millis.unsigned_abs());
-        self.boot_time.update(|time| match change_millis < 0 {
-            true => time - change,
-            false => time + change,
-        });
+        self.boot_time.update(|time| shifted(time, change_millis));
     }
 
     /// Reads the monotonic clock. That stands for all work since the last reading, so it takes time.
@@ -579,7 +673,7 @@ impl Machine {
             Some(longest) => self.draw_span(longest),
         };
         self.now.update(|now| now + took);
-        self.now.get()
+        self.now.get() - self.process_start.get()
     }
 
     /// Reads the clock from which the mesh takes its stamps.
@@ -599,17 +693,29 @@ impl Machine {
 
     pub(crate) fn uptime(&self) -> Duration {
         match self.conditions.time_flows {
-            true => self.now.get(),
+            true => self.now.get() - self.process_start.get(),
             false => self.jumped.get(),
         }
     }
 
     pub(crate) fn since_epoch(&self) -> Duration {
-        self.boot_time.get() + self.uptime()
+        let right = self.boot_time.get() + self.process_start.get() + self.uptime();
+        let process = &self.running().process;
+        let error = process.as_ref().map_or(0, |it| it.host.clock_error.get());
+        shifted(right, error)
     }
 
     /// Time that has passed while the calling thread ran.
     pub(crate) fn processor_time(&self) -> Duration {
         self.running().processor_time.get() + (self.now.get() - self.step_began.get())
+    }
+}
+
+fn shifted(time: Duration, millis: i64) -> Duration {
+    let change = Duration::from_millis(millis.unsigned_abs());
+    if millis < 0 {
+        time - change
+    } else {
+        time + change
     }
 }

@@ -4,6 +4,8 @@
 //! the threads that write files. Each thread is a coroutine on the test's own thread. It runs until
 //! it waits, or is interrupted at a [`Point`]; then the seed chooses the next one.
 //!
+//! The threads may belong to the processes of several [`Host`]s, each with its address, disk and wall clock: see `network.rs`.
+//!
 //! With [`Conditions::costs`] the machine measures time instead, for benchmarks: see `timed.rs`.
 //!
 //! Only the feature `simulation` compiles this module and the places that call it.
@@ -14,19 +16,23 @@
 
 pub(crate) mod atomics;
 mod costs;
+mod host;
 mod lines;
 mod machine;
+mod network;
 mod signal;
 mod socket;
 mod timed;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
 pub use costs::Costs;
+pub use host::{Host, Process, ProcessState};
 pub(crate) use lines::Access;
-pub(crate) use machine::{Machine, current};
+pub(crate) use machine::{Machine, current, current_process};
+pub use network::Route;
 pub(crate) use signal::{Signal, Waiters};
 pub use socket::{Arrival, Arrivals, ClientSocket};
 pub(crate) use socket::{Backlog, Dialled, Wire, dial};
@@ -89,12 +95,12 @@ impl Simulation {
 
     /// Adds a thread. Threads that it starts through [`crate::thread`] are simulated, too.
     pub fn spawn(&self, name: &str, work: impl FnOnce() + 'static) {
-        self.0.spawn(name, work);
+        self.spawn_as(Program::Server, name, work);
     }
 
     /// Adds a thread of any program.
     pub fn spawn_as(&self, program: Program, name: &str, work: impl FnOnce() + 'static) {
-        self.0.spawn_as(program, name, work);
+        self.0.spawn_as(program, None, name, work);
     }
 
     /// Lets `span` pass on a machine with costs.
@@ -129,7 +135,8 @@ impl Simulation {
     /// Advances the time to the next end of a sleep, or of a wait for at most `max_wait`. Returns
     /// false if there is none: only input or periodic work would make a thread go on.
     pub fn skip_wait(&self, max_wait: Duration) -> bool {
-        self.0.skip_wait(max_wait)
+        let next = self.0.next_wake(max_wait);
+        next.inspect(|time| self.0.advance_to(*time)).is_some()
     }
 
     /// Advances all clocks at once, as after a pause of the machine.
@@ -161,7 +168,7 @@ impl Simulation {
     pub fn listen(&self, address: SocketAddr) -> impl Fn() -> Option<ClientSocket> + use<> {
         let connections = Rc::<Dialled>::default();
         self.0
-            .hosts
+            .scripted
             .borrow_mut()
             .insert(address, connections.clone());
         move || connections.borrow_mut().pop_front()
@@ -170,6 +177,62 @@ impl Simulation {
     /// Connects a client to the first listener of a core.
     pub fn connect(&self, core: CoreId, from: SocketAddr, to: SocketAddr) -> ClientSocket {
         ClientSocket::connect(&self.0, core, from, to)
+    }
+}
+
+/// Hosts and their network. These need [`Conditions::time_flows`].
+impl Simulation {
+    /// Gives a host power.
+    ///
+    /// # Panics
+    /// If another host has its address.
+    pub fn add_host(&self, host: &Rc<Host>) {
+        let hosts = &mut self.0.network.borrow_mut().hosts;
+        let former = hosts.insert(host.address, host.clone());
+        assert!(former.is_none(), "two hosts have one address");
+    }
+
+    /// Ends a host with all its processes. Its connections fall silent. The test decides what remains on its disk.
+    pub fn cut_power(&self, host: &Rc<Host>) {
+        for process in self.0.processes_of(host) {
+            self.kill(&process);
+        }
+        self.0.sockets().unplug(host);
+    }
+
+    /// Starts a process. It ends when `main` returns its exit status.
+    pub fn start(&self, host: &Rc<Host>, main: impl FnOnce() -> i32 + 'static) -> Rc<Process> {
+        self.0.start_process(host, main)
+    }
+
+    /// As SIGKILL.
+    pub fn kill(&self, process: &Rc<Process>) {
+        self.0.end_process(process, ProcessState::Killed);
+    }
+
+    /// Lets a host name resolve to `address` from now on.
+    pub fn set_name(&self, name: &str, address: IpAddr) {
+        let names = &mut self.0.network.borrow_mut().names;
+        names.insert(name.to_owned(), address);
+    }
+
+    /// Changes one direction between two addresses.
+    pub fn set_route(&self, from: IpAddr, to: IpAddr, route: Route) {
+        self.0.network.borrow_mut().routes.insert((from, to), route);
+    }
+
+    /// Shows `watcher` the sender, the receiver and the bytes of everything that the network delivers.
+    pub fn watch_traffic(&self, watcher: impl FnMut(SocketAddr, SocketAddr, &[u8]) + 'static) {
+        self.0.network.borrow_mut().watcher = Some(Box::new(watcher));
+    }
+
+    /// Runs one thread, or else advances the time to the next event, but not beyond `limit`.
+    pub fn step_until(&self, limit: Duration) {
+        if !self.step() {
+            let next = self.0.next_wake(Duration::MAX);
+            self.0
+                .advance_to(next.map_or(limit, |next| next.min(limit)));
+        }
     }
 }
 
@@ -208,6 +271,11 @@ pub fn spend(nanos: f64) {
 /// If the thread is not simulated.
 pub fn steps() -> u64 {
     own_machine().steps()
+}
+
+/// Time since the start of the caller's machine, if the caller is simulated. Unlike a reading of its clocks, this takes no time.
+pub fn machine_time() -> Option<Duration> {
+    Some(current()?.now())
 }
 
 /// Name of the calling thread, if it is simulated.

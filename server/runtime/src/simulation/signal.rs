@@ -14,6 +14,13 @@ use super::Machine;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Signal(Arc<AtomicBool>);
 
+/// Clones of one flag are equal.
+impl PartialEq for Signal {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
 impl Signal {
     pub(crate) fn raise(&self) {
         self.0.store(true, Relaxed);
@@ -46,7 +53,7 @@ impl Waiters {
         let signal = Signal::default();
         self.0.lock().push_back(signal.clone());
         machine.wait_for(timeout, || signal.take().then_some(()));
-        self.0.lock().retain(|it| !Arc::ptr_eq(&it.0, &signal.0));
+        self.0.lock().retain(|other| *other != signal);
     }
 
     pub(crate) fn wake(&self, max_count: usize) {

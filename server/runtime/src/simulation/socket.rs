@@ -25,10 +25,9 @@ pub(crate) type Dialled = RefCell<VecDeque<ClientSocket>>;
 pub(crate) fn dial(machine: &Machine, socket: RawFd, to: SocketAddr) {
     // A closed connection may have had this descriptor.
     machine.wires.borrow_mut().remove(&socket);
-    if let Some(host) = machine.hosts.borrow().get(&to) {
+    if let Some(host) = machine.scripted.borrow().get(&to) {
         let wire = Wire::open(machine, socket, to, (to.ip(), 0).into());
-        host.borrow_mut()
-            .push_back(ClientSocket { wire, pipe: None });
+        host.borrow_mut().push_back(ClientSocket::of(wire));
     }
 }
 
@@ -64,6 +63,8 @@ pub(crate) struct Wire {
     /// Gets the sends, under this number.
     watcher: RefCell<Option<(Arrivals, usize)>>,
     client: Cell<ClientState>,
+    /// The error of all operations after a reset.
+    failure: Cell<Errno>,
     input: RefCell<VecDeque<u8>>,
     output: RefCell<Vec<u8>>,
     /// Number of bytes that the server can send before the client reads.
@@ -71,7 +72,7 @@ pub(crate) struct Wire {
 }
 
 impl Wire {
-    fn open(
+    pub(super) fn open(
         machine: &Machine,
         server_end: RawFd,
         client_address: SocketAddr,
@@ -84,6 +85,7 @@ impl Wire {
             news: RefCell::default(),
             watcher: RefCell::default(),
             client: Cell::new(ClientState::Open),
+            failure: Cell::new(Errno::CONNRESET),
             input: RefCell::default(),
             output: RefCell::default(),
             window: Cell::new(usize::MAX),
@@ -120,14 +122,14 @@ impl Wire {
             (Ok(count @ 1..), _) => Ok(count),
             (_, ClientState::Open) => Err(Errno::AGAIN),
             (_, ClientState::HasEndedInput | ClientState::HasClosed) => Ok(0),
-            (_, ClientState::HasReset) => Err(Errno::CONNRESET),
+            (_, ClientState::HasReset) => Err(self.failure.get()),
         }
     }
 
     /// As sendmsg(2) on a socket that does not block.
     pub(crate) fn send(&self, parts: &[&[u8]]) -> Result<usize, Errno> {
         if self.client.get() == ClientState::HasReset {
-            return Err(Errno::CONNRESET);
+            return Err(self.failure.get());
         }
         if !self.is_writable() {
             return Err(Errno::AGAIN);
@@ -159,6 +161,22 @@ pub struct ClientSocket {
 }
 
 impl ClientSocket {
+    /// The other end of a socket whose close the test need not see.
+    pub(super) fn of(wire: Rc<Wire>) -> Self {
+        ClientSocket { wire, pipe: None }
+    }
+
+    /// True if the server has not read all that was sent.
+    pub(super) fn has_unread_input(&self) -> bool {
+        self.wire.waiting_input() > 0
+    }
+
+    /// Fails a connection that the server has begun to open.
+    pub(super) fn refuse(&self) {
+        self.wire.failure.set(Errno::CONNREFUSED);
+        self.reset();
+    }
+
     pub(super) fn connect(
         machine: &Machine,
         core: CoreId,

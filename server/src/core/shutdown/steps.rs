@@ -178,7 +178,8 @@ fn has_unserved_snapshot(core: &ServerCore) -> bool {
     let is_unserved = is_unserved_node || state.stage.has_unserved_snapshot();
     drop(state);
     // The file may have been removed, or `dir` changed.
-    is_primary && is_unserved && file.is_file()
+    let disk = &core.context.process.storage.disk;
+    is_primary && is_unserved && disk.status(file).is_ok_and(|found| found.is_file)
 }
 
 fn wants_last_snapshot(core: &ServerCore, options: ShutdownOptions) -> bool {

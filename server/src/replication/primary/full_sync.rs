@@ -154,7 +154,7 @@ impl CoreReplication {
             start,
         });
         let began = move |_: &mut ServerCore| {
-            let pid = std::process::id();
+            let pid = runtime::host::process_id();
             match is_diskless {
                 true => tracing::info!("Background RDB transfer started by pid {pid}"),
                 false => tracing::info!("Background saving started by pid {pid}"),

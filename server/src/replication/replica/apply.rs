@@ -494,7 +494,7 @@ pub(crate) fn log_failure(context: &mut CoreContext, name: &str, error: &str) {
     let wanted = &context.settings.replication;
     if wanted.read_only && wanted.propagation_error_behavior != PropagationError::Ignore {
         tracing::warn!("The process ends, as propagation-error-behavior says");
-        std::process::exit(1);
+        runtime::host::exit(1);
     }
 }
 

@@ -25,7 +25,7 @@ impl NextBase {
             return None;
         }
         // Named like a received snapshot, so that a start deletes it if this process is killed.
-        let name = format!("temp-{}.{}.rdb", unix_now().0, std::process::id());
+        let name = format!("temp-{}.{}.rdb", unix_now().0, runtime::host::process_id());
         let (disk, temp) = (&*storage.disk, load::folder(settings).file(&name));
         let linked = disk.link(snapshot, &temp);
         let base = NextBase { temp };

@@ -136,7 +136,7 @@ pub(super) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
 
 /// Returns the temporary paths of a new base, and the options for writing it.
 pub fn target(settings: &Settings) -> Target {
-    let name = format!("temp-rewriteaof-bg-{}.aof", std::process::id());
+    let name = format!("temp-rewriteaof-bg-{}.aof", runtime::host::process_id());
     let temp: PathBuf = load::folder(settings).file(&name);
     Target {
         path: temp.with_extension("rdb"),
@@ -154,7 +154,7 @@ pub fn check_folder(storage: &Storage, settings: &Settings) -> Result<(), String
         load::manifest(storage, settings)?;
     }
     create_and_hold(storage, settings)?;
-    let name = format!("temp-rewriteaof-{}.aof", std::process::id());
+    let name = format!("temp-rewriteaof-{}.aof", runtime::host::process_id());
     let probe = load::folder(settings).file(&name);
     let created = storage.disk.create(&probe).map(drop);
     // If this fails, the next start deletes the file.

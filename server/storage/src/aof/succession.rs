@@ -12,10 +12,9 @@ use crate::Storage;
 use persistence::aof::folder::{Folder, Marker};
 use persistence::aof::manifest::Manifest;
 use persistence::aof::repair::side_file_of;
-use persistence::disk::Disk;
+use persistence::disk::{Disk, LocalDisk};
 use persistence::rdb::crc64::crc64;
 use std::io::{self, Read};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// Bytes at each end of a snapshot that tell it from others. The beginning has its time, and the end its checksum.
@@ -41,8 +40,13 @@ pub(crate) fn is_outdated(disk: &dyn Disk, folder: &Folder, snapshot: &Path) -> 
 }
 
 /// True if a listed file was modified after the snapshot. That is only a hint.
-pub(crate) fn seems_newer(folder: &Folder, manifest: &Manifest, snapshot: &Path) -> bool {
-    let modified = |path: &Path| path.metadata().and_then(|file| file.modified()).ok();
+pub(crate) fn seems_newer(
+    disk: &dyn LocalDisk,
+    folder: &Folder,
+    manifest: &Manifest,
+    snapshot: &Path,
+) -> bool {
+    let modified = |path: &Path| disk.status(path).map(|file| file.modified).ok();
     let mut files = manifest.files();
     files.any(|file| modified(&folder.file(&file.name)) > modified(snapshot))
 }
@@ -133,9 +137,9 @@ pub(crate) fn note_snapshot(storage: &Storage, snapshot: &Path, changes: u64) {
 }
 
 /// Gives a file that a start passes over a second name, as it is going to be replaced. Only an operator may delete stored data.
-pub(super) fn keep_file(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+pub(super) fn keep_file(disk: &dyn LocalDisk, path: &Path) -> io::Result<()> {
     // An earlier start has kept it.
-    if path.metadata().is_ok_and(|file| file.nlink() > 1) {
+    if disk.status(path).is_ok_and(|file| file.links > 1) {
         return Ok(());
     }
     let side_file = side_file_of(disk, path);

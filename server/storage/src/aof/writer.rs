@@ -430,7 +430,7 @@ impl Writer {
             }
             Err(error) => {
                 tracing::warn!(file = %self.file(), "Can't open the append-only file {}: {error}", self.file());
-                std::process::exit(1);
+                runtime::host::exit(1);
             }
         }
     }

@@ -145,7 +145,7 @@ impl Job {
 
 /// Name of a snapshot's file until it is complete and gets renamed.
 pub fn unfinished_name() -> String {
-    format!("temp-{}.rdb", std::process::id())
+    format!("temp-{}.rdb", runtime::host::process_id())
 }
 
 /// Result of a snapshot.

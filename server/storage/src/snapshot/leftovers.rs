@@ -69,7 +69,7 @@ fn is_number(text: &str) -> bool {
 /// True if the process has ended. Its own id counts as ended, as this process has written nothing yet: in containers every
 /// server may have the same id.
 fn is_gone(pid: u32) -> bool {
-    pid == std::process::id() || !Path::new("/proc").join(pid.to_string()).exists()
+    pid == runtime::host::process_id() || !runtime::host::has_process(pid)
 }
 
 #[cfg(test)]

@@ -201,7 +201,7 @@ fn choose_without_log(storage: &Storage, settings: &Settings, has_snapshot: bool
         return Recovery::LogOnce(manifest);
     }
     // An older snapshot is loaded all the same, as that is how a backup is restored.
-    if succession::seems_newer(&folder, &manifest, file) {
+    if succession::seems_newer(disk, &folder, &manifest, file) {
         tracing::warn!(
             file = %path, "The append-only folder {path} is newer than {snapshot}, but appendonly is no: its later writes are not loaded"
         );

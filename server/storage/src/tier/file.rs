@@ -89,7 +89,7 @@ fn open_nameless(folder: &Path) -> io::Result<OwnedFd> {
     );
     match rustix::fs::open(folder, flags | OFlags::TMPFILE, mode) {
         Err(rustix::io::Errno::OPNOTSUPP) => {
-            let path = folder.join(format!("tier-{}", std::process::id()));
+            let path = folder.join(format!("tier-{}", runtime::host::process_id()));
             let file = rustix::fs::open(&path, flags | OFlags::CREATE, mode)?;
             std::fs::remove_file(path).map(|()| file)
         }

@@ -28,7 +28,7 @@ impl Writer {
             tracing::warn!(
                 file = %self.file(), "Can't recover from AOF {name} error when the AOF fsync policy is 'always'. Exiting..."
             );
-            std::process::exit(1);
+            runtime::host::exit(1);
         }
         self.refuse_writes(error);
     }

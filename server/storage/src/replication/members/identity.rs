@@ -19,7 +19,6 @@ use replication::members::{MemberId, Membership, Origin, Term};
 use replication::{ReplicationId, ReplicationOffset};
 use runtime::clock::steady_now;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -111,13 +110,11 @@ fn state_at_stop(
 ) -> String {
     let host = match &settings.replication.announce_ip {
         Some(name) => name.to_string(),
-        None => rustix::system::uname()
-            .nodename()
-            .to_string_lossy()
-            .into_owned(),
+        None => runtime::host::name(),
     };
-    let file = member_path(settings).metadata();
-    let (inode, written) = file.map_or((0, 0), |it| (it.ino(), it.mtime_nsec()));
+    let file = runtime::host::disk().status(&member_path(settings));
+    let file = file.unwrap_or_default();
+    let (inode, written) = (file.inode, file.modified.nanos);
     let port = settings.replication_port();
     format!("{me} {host}:{port} {inode} {written}\n{id} {offset}\n{origin}\n")
 }

@@ -112,7 +112,7 @@ impl Incoming {
     /// records before: this server's data may only be deleted for a snapshot that can be loaded.
     pub fn write_to(self, storage: &Storage, databases: u32, has_data: bool) -> Stored {
         let millis = since_epoch().as_millis();
-        let temp = PathBuf::from(format!("temp-{millis}.{}.rdb", std::process::id()));
+        let temp = PathBuf::from(format!("temp-{millis}.{}.rdb", runtime::host::process_id()));
         let disk = &*storage.disk;
         let result = disk.create(&temp).and_then(|mut file| {
             if !self.write(&storage.threads, &mut *file)? {
