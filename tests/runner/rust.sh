@@ -171,7 +171,7 @@ many_seeds_steps() {
     # A seed of these takes tens or hundreds of milliseconds, so they get fewer.
     local slow=(runs::acknowledged:: runs::forwarding::) slowest=(cluster::)
     step "fast simulations" env SIM_SEEDS="$seeds" "${run[@]}" --test simulation --test protocols -- --include-ignored \
-        --skip=whole_server:: "${slow[@]/#/--skip=}" "${slowest[@]/#/--skip=}"
+        --skip=whole_server:: --skip=groups:: "${slow[@]/#/--skip=}" "${slowest[@]/#/--skip=}"
     step "slow simulations" env SIM_SEEDS=$((seeds / 5)) "${run[@]}" --test protocols -- --include-ignored "${slow[@]}"
     step "simulations of the cluster bus" env SIM_SEEDS=$((seeds / 20)) "${run[@]}" --test protocols -- --include-ignored "${slowest[@]}"
     # The threads of a simulated server that was killed keep their stacks, so one process would run out of memory mappings.

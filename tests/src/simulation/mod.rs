@@ -15,6 +15,7 @@ mod disk;
 mod eviction;
 mod fault;
 mod following;
+pub mod groups;
 mod history;
 mod linear;
 mod loans;

@@ -1,0 +1,103 @@
+//! Checks that the servers recover when the faults have ended.
+
+use std::time::Duration;
+
+use super::losses::AFTERMATH;
+use crate::simulation::groups::clients::worker::workers;
+use crate::simulation::groups::history::{Disturbance, History, Job, Outcome, Time, Trouble};
+use crate::simulation::groups::plan::Plan;
+use crate::simulation::groups::violation::{Rule, Violation};
+
+/// Time that the servers get for each of the two checks. It is longer than `repl-timeout`, and than several attempts to fail over.
+pub(crate) const RECOVERY_TIME: Duration = Duration::from_secs(90);
+
+/// Succeeds once a write that was sent after `since` has been acknowledged to each worker.
+pub(crate) fn accepts_writes(plan: &Plan, history: &History, since: Time) -> Result<(), Violation> {
+    for (worker, (_, discovery)) in workers(plan).into_iter().enumerate() {
+        let mut recent = history
+            .writes
+            .iter()
+            .rev()
+            .take_while(|write| write.sent > since);
+        if !recent.any(|write| {
+            write.job.worker == worker && matches!(write.outcome, Outcome::Acknowledged(_))
+        }) {
+            let evidence = format!("worker {worker} ({discovery:?}) can't write since {since:.3?}");
+            return Err(Rule::AcceptsWrites.broken(evidence));
+        }
+    }
+    Ok(())
+}
+
+/// The jobs of each queue, once the `running` servers agree on them in observations after `since`.
+pub(crate) fn common_jobs(
+    plan: &Plan,
+    history: &History,
+    running: &[usize],
+    since: Time,
+) -> Result<Vec<Vec<Job>>, Violation> {
+    let broken = |evidence| Rule::Converges.broken(evidence);
+    let mut states = Vec::new();
+    for server in running {
+        let last = history.observations[*server]
+            .last()
+            .filter(|seen| seen.time > since);
+        let name = plan.name(*server);
+        // A node of a cluster may be left without any of the queues.
+        match last.filter(|seen| seen.queues.len() > 1 || seen.queues[0].is_some()) {
+            Some(seen) => states.push((name, seen)),
+            None => return Err(broken(format!("{name} does not serve"))),
+        }
+    }
+    let jobs_of = |queue: usize| {
+        let primaries = Vec::from_iter(states.iter().filter(|(_, seen)| seen.leads(queue)));
+        let [(primary, leading)] = primaries[..] else {
+            let names = Vec::from_iter(primaries.iter().map(|(name, _)| name));
+            return Err(broken(format!("queue {queue} has the primaries {names:?}")));
+        };
+        let jobs = &leading.queues[queue];
+        let mut holders = states
+            .iter()
+            .filter(|(_, seen)| seen.queues[queue].is_some());
+        match holders.find(|(_, seen)| seen.queues[queue] != *jobs) {
+            Some((replica, _)) => Err(broken(format!(
+                "{replica} differs from {primary} in queue {queue}"
+            ))),
+            None => Ok(jobs.clone().expect("a primary has its queue")),
+        }
+    };
+    (0..plan.queues().len()).map(jobs_of).collect()
+}
+
+/// True if the run has ended in a state for which the manual asks for an operator.
+pub(crate) fn needs_person(plan: &Plan, history: &History) -> bool {
+    let is_outage =
+        |one: &&Disturbance| one.trouble == Trouble::Outage && one.node < plan.servers.len();
+    let outages = Vec::from_iter(history.disturbances.iter().filter(is_outage));
+    (0..plan.queues().len()).any(|queue| {
+        let shard =
+            Vec::from_iter((0..plan.servers.len()).filter(|server| history.holds(*server, queue)));
+        let outages = Vec::from_iter(outages.iter().filter(|one| shard.contains(&one.node)));
+        let has_failed = |server: &usize| outages.iter().any(|one| one.node == *server);
+        let is_lost = |server: &&usize| {
+            outages
+                .iter()
+                .any(|one| one.node == **server && one.until == Time::MAX)
+        };
+        let left = shard.iter().filter(|server| !is_lost(server)).count();
+        let (eligible, others): (Vec<usize>, Vec<usize>) = shard
+            .iter()
+            .partition(|server| plan.servers[**server].is_eligible);
+        let has_only_ineligible_data = !others.is_empty() && eligible.iter().all(has_failed);
+        // A server that was killed returns as a new member.
+        let has_lost_two_members = outages.iter().any(|one| {
+            let times = one.from..=one.until.saturating_add(AFTERMATH);
+            outages
+                .iter()
+                .any(|other| other.node != one.node && other.touches(&times))
+        });
+        left == 0
+            || has_only_ineligible_data
+            || plan.confirms_writes && (left < 2 || has_lost_two_members)
+    })
+}

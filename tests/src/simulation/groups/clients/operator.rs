@@ -1,0 +1,163 @@
+//! The commands of an operator, as the manual gives them. All functions run on a client's thread.
+
+use std::time::Duration;
+
+use runtime::thread::sleep;
+
+use super::connection::{Reply, ask_once, outcome_of};
+use super::{Shared, now};
+use crate::simulation::groups::events::Order;
+use crate::simulation::groups::history::{Flush, Outcome};
+use crate::simulation::groups::plan::{GROUP, Layout, PORT, Persistence};
+use crate::simulation::groups::story;
+
+/// The slots with which the primaries of a cluster begin.
+const SLOT_RANGES: [&str; 3] = ["0 5460", "5461 10922", "10923 16383"];
+/// Time between two looks at a group that is forming.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Sends a command to a node, and adds it with its reply to the story.
+pub(crate) fn command(shared: &Shared, node: usize, command: &str) -> Outcome {
+    let name = shared.plan.name(node);
+    story::tell(now(), format_args!("{name} gets {command}"));
+    let reply = ask_once(shared.address(node), command);
+    match &reply {
+        Ok(Reply::Error(error)) => story::tell(now(), format_args!("{name} replies {error}")),
+        Ok(_) => {}
+        Err(error) => story::tell(now(), format_args!("{name} does not reply: {error}")),
+    }
+    outcome_of(&reply)
+}
+
+pub(crate) fn carry_out(shared: &Shared, node: usize, order: Order) {
+    let send = |text: &str| _ = command(shared, node, text);
+    match order {
+        Order::Failover => send("FAILOVER TIMEOUT 5000"),
+        Order::AbortedFailover(wait) => {
+            send("FAILOVER TIMEOUT 5000");
+            sleep(wait);
+            send("FAILOVER ABORT");
+        }
+        Order::SentinelFailover => send(&format!("SENTINEL FAILOVER {GROUP}")),
+        Order::ClusterFailover => send("CLUSTER FAILOVER"),
+        Order::Save => send("BGSAVE"),
+        Order::Rewrite => send("BGREWRITEAOF"),
+        Order::SetAof(is_on) => {
+            let server = shared.plan.servers.get(node);
+            if server.is_some_and(|server| server.persistence == Persistence::Snapshots) {
+                send(&format!(
+                    "CONFIG SET appendonly {}",
+                    if is_on { "yes" } else { "no" }
+                ));
+            }
+        }
+        Order::Flush => {
+            let index = shared.history.borrow().flushes.len();
+            let flush = Flush {
+                sent: now(),
+                outcome: Outcome::InDoubt,
+            };
+            shared.history.borrow_mut().flushes.push(flush);
+            let outcome = command(shared, node, "FLUSHALL");
+            shared.history.borrow_mut().flushes[index].outcome = outcome;
+        }
+        Order::FollowPrimary => {
+            // The observers may not have seen the last switch yet.
+            let is_primary = |server: &usize| {
+                let role = ask_once(shared.address(*server), "ROLE");
+                role.is_ok_and(|role| {
+                    role.items()
+                        .first()
+                        .is_some_and(|kind| kind.text() == "master")
+                })
+            };
+            let primary = (0..shared.plan.servers.len()).find(is_primary);
+            if let Some(primary) = primary.filter(|primary| *primary != node) {
+                send(&format!("REPLICAOF {} {PORT}", shared.host(primary)));
+            }
+        }
+        Order::MoveQueue(queue) => {
+            let owner = shared.history.borrow().primary_of(queue);
+            let id = ask_once(shared.address(node), "CLUSTER MYID");
+            if let (Some(owner), Ok(Reply::Text(id))) = (owner, id) {
+                let slot = shared.plan.queues()[queue].slot;
+                command(
+                    shared,
+                    owner,
+                    &format!("CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {id}"),
+                );
+            }
+        }
+    }
+}
+
+/// Makes one server of a pair or a chain the primary, and the others its replicas.
+pub(crate) fn appoint(shared: &Shared, primary: usize) {
+    command(shared, primary, "REPLICAOF NO ONE");
+    for server in (0..shared.plan.servers.len()).filter(|server| *server != primary) {
+        command(
+            shared,
+            server,
+            &format!("REPLICAOF {} {PORT}", shared.host(primary)),
+        );
+    }
+}
+
+/// Creates the cluster if there is one, and waits until all nodes know each other and all replicas are in sync.
+pub(crate) fn form(shared: &Shared) {
+    let plan = &shared.plan;
+    let ask_until = |node: usize, command: &str, is_done: &dyn Fn(&Reply) -> bool| loop {
+        match ask_once(shared.address(node), command) {
+            Ok(reply) if is_done(&reply) => return reply,
+            _ => sleep(PAUSE),
+        }
+    };
+    let is_text = |reply: &Reply| !reply.text().is_empty();
+    let servers = plan.servers.iter().enumerate();
+    let replicas =
+        Vec::from_iter(servers.filter_map(|(node, server)| Some((node, server.primary?))));
+    if plan.layout == Layout::Cluster {
+        for (node, range) in SLOT_RANGES.iter().enumerate() {
+            ask_until(node, &format!("CLUSTER ADDSLOTSRANGE {range}"), &is_text);
+            ask_until(
+                node,
+                &format!("CLUSTER SET-CONFIG-EPOCH {}", node + 1),
+                &is_text,
+            );
+        }
+        for node in 1..plan.nodes() {
+            ask_until(
+                node,
+                &format!("CLUSTER MEET {} {PORT}", shared.host(0)),
+                &is_text,
+            );
+        }
+        for (node, primary) in &replicas {
+            let id = ask_until(*primary, "CLUSTER MYID", &is_text);
+            ask_until(*node, &format!("CLUSTER REPLICATE {}", id.text()), &is_text);
+        }
+        for node in 0..plan.nodes() {
+            ask_until(node, "CLUSTER NODES", &|nodes| {
+                nodes.text().matches("slave").count() == replicas.len()
+            });
+            ask_until(node, "CLUSTER INFO", &|info| {
+                info.text().contains("cluster_state:ok")
+            });
+        }
+    }
+    for (node, _) in &replicas {
+        ask_until(*node, "INFO replication", &|info| {
+            info.text().contains("master_link_status:up")
+        });
+    }
+    for node in plan.servers.len()..plan.nodes() {
+        for (kind, count) in [
+            ("REPLICAS", replicas.len()),
+            ("SENTINELS", plan.sentinels - 1),
+        ] {
+            ask_until(node, &format!("SENTINEL {kind} {GROUP}"), &|known| {
+                known.items().len() == count
+            });
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! All that the checkers know of a run: what the clients saw, and what was done to the nodes.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// Simulated time since the start of the run.
+pub(crate) type Time = Duration;
+
+/// An item of a queue. Each is added by one command, and removed only by its own worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Job {
+    pub(crate) worker: usize,
+    /// Counts the worker's jobs.
+    pub(crate) number: u32,
+}
+
+impl Job {
+    /// Stands for an item that no worker has written.
+    pub(crate) const FOREIGN: Job = Job {
+        worker: usize::MAX,
+        number: 0,
+    };
+
+    /// Reads a job as it is displayed.
+    pub(crate) fn parse(text: &str) -> Option<Job> {
+        let (worker, number) = text.split_once('-')?;
+        Some(Job {
+            worker: worker.parse().ok()?,
+            number: number.parse().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for Job {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.worker, self.number)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Change {
+    Add,
+    Remove,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    /// The server has said at this time that the write took effect.
+    Acknowledged(Time),
+    /// There was no reply, or one that leaves it open.
+    InDoubt,
+    /// The server has found nothing to remove.
+    NothingFound,
+    Refused,
+}
+
+impl Outcome {
+    pub(crate) fn may_have_effect(self) -> bool {
+        matches!(self, Outcome::Acknowledged(_) | Outcome::InDoubt)
+    }
+
+    /// The time of the acknowledgment.
+    pub(crate) fn time(self) -> Option<Time> {
+        match self {
+            Outcome::Acknowledged(time) => Some(time),
+            _ => None,
+        }
+    }
+}
+
+/// A command of a worker.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Write {
+    pub(crate) queue: usize,
+    pub(crate) job: Job,
+    pub(crate) change: Change,
+    pub(crate) sent: Time,
+    pub(crate) outcome: Outcome,
+    /// Counts the worker's connections. None through `plain-port`, where one connection may lead to several primaries.
+    pub(crate) connection: Option<u32>,
+    /// True for a removal by FLUSHALL.
+    pub(crate) is_flush: bool,
+}
+
+/// A FLUSHALL of the operator.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Flush {
+    pub(crate) sent: Time,
+    pub(crate) outcome: Outcome,
+}
+
+impl Flush {
+    /// What it has done to a job, unless it has ended before the job was added.
+    fn removal_after(&self, addition: &Write) -> Option<Write> {
+        let has_ended_before = self.outcome.time().is_some_and(|time| time < addition.sent);
+        let came_after = addition.outcome.time().is_some_and(|time| time < self.sent);
+        (self.outcome.may_have_effect() && !has_ended_before).then_some(Write {
+            change: Change::Remove,
+            sent: self.sent,
+            outcome: if came_after {
+                self.outcome
+            } else {
+                Outcome::InDoubt
+            },
+            connection: None,
+            is_flush: true,
+            ..*addition
+        })
+    }
+}
+
+/// A REDIRECT that a worker has got.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Redirect {
+    pub(crate) time: Time,
+    pub(crate) from: IpAddr,
+    pub(crate) to: IpAddr,
+}
+
+/// A SCAN through a `plain-port` that has failed, although the same port has served all queues just before and after it.
+#[derive(Clone, Debug)]
+pub(crate) struct FailedScan {
+    pub(crate) server: usize,
+    pub(crate) times: RangeInclusive<Time>,
+}
+
+/// A published message.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Message {
+    /// Counts the publisher's connections. It opens a new one after any failure.
+    pub(crate) connection: u32,
+    /// Counts all messages.
+    pub(crate) number: u32,
+}
+
+/// One connection of the subscriber.
+#[derive(Clone, Debug)]
+pub(crate) struct Subscription {
+    pub(crate) server: usize,
+    /// With the times of their arrivals.
+    pub(crate) messages: Vec<(Time, Message)>,
+}
+
+/// What a server has shown at one moment.
+#[derive(Clone, Debug)]
+pub(crate) struct Observation {
+    /// The time of the request.
+    pub(crate) time: Time,
+    /// Index of the server's [`Life`].
+    pub(crate) life: usize,
+    /// The host that a replica copies. None for a primary.
+    pub(crate) primary: Option<String>,
+    /// The jobs of each queue. None if the server does not have that queue, or does not serve.
+    pub(crate) queues: Vec<Option<Vec<Job>>>,
+    /// For each queue, true if the server has replied MOVED.
+    pub(crate) is_elsewhere: Vec<bool>,
+    /// True if `/readyz` has succeeded. None without an `http-port`.
+    pub(crate) is_ready: Option<bool>,
+}
+
+impl Observation {
+    /// True if the server serves this queue as its primary.
+    pub(crate) fn leads(&self, queue: usize) -> bool {
+        self.primary.is_none() && self.queues[queue].is_some()
+    }
+}
+
+/// One process of a node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Life {
+    pub(crate) started: Time,
+    pub(crate) forgotten: Forgotten,
+}
+
+/// The writes of the previous process that a server's files may lack, by the manual's account of persistence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Forgotten {
+    Nothing,
+    /// Those since the last snapshot. FLUSHALL makes one.
+    Unsaved,
+    Anything,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trouble {
+    /// A clean stop and start, with files that keep the data.
+    CleanRestart,
+    /// Any other end of the process, until it is started again.
+    Outage,
+    Freeze,
+    Links,
+    SlowDisk,
+    FullDisk,
+    ClockStep,
+}
+
+/// A time in which a node was not left alone.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Disturbance {
+    pub(crate) node: usize,
+    pub(crate) trouble: Trouble,
+    pub(crate) from: Time,
+    /// [`Time::MAX`] while it lasts.
+    pub(crate) until: Time,
+}
+
+impl Trouble {
+    pub(crate) fn is_restart(self) -> bool {
+        matches!(self, Trouble::CleanRestart | Trouble::Outage)
+    }
+}
+
+impl Disturbance {
+    pub(crate) fn touches(&self, times: &RangeInclusive<Time>) -> bool {
+        self.from <= *times.end() && *times.start() <= self.until
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    /// The time at which all nodes were ready.
+    pub(crate) formed: Time,
+    pub(crate) writes: Vec<Write>,
+    pub(crate) flushes: Vec<Flush>,
+    /// The times at which the bystander has sent commands that may have changed data.
+    pub(crate) other_writes: Vec<Time>,
+    pub(crate) redirects: Vec<Redirect>,
+    pub(crate) failed_scans: Vec<FailedScan>,
+    pub(crate) subscriptions: Vec<Subscription>,
+    /// By server, in the order of time.
+    pub(crate) observations: Vec<Vec<Observation>>,
+    /// By node.
+    pub(crate) lives: Vec<Vec<Life>>,
+    pub(crate) disturbances: Vec<Disturbance>,
+}
+
+impl History {
+    /// For each change of a job, the attempt that says most about it: the last acknowledged one, or else one that is in doubt.
+    pub(crate) fn effects(&self) -> BTreeMap<(Job, Change), Write> {
+        let additions = self
+            .writes
+            .iter()
+            .filter(|write| write.change == Change::Add);
+        let flushed = additions.flat_map(|addition| {
+            self.flushes
+                .iter()
+                .filter_map(|flush| flush.removal_after(addition))
+        });
+        let mut attempts = Vec::from_iter(self.writes.iter().copied().chain(flushed));
+        attempts.sort_by_key(|write| (write.outcome.time(), write.outcome.may_have_effect()));
+        BTreeMap::from_iter(
+            attempts
+                .into_iter()
+                .map(|write| ((write.job, write.change), write)),
+        )
+    }
+
+    /// True if nothing has disturbed any node in these times.
+    pub(crate) fn is_calm(&self, times: &RangeInclusive<Time>) -> bool {
+        !self.disturbances.iter().any(|one| one.touches(times))
+    }
+
+    /// The server that has last been seen as the primary of a queue. Of two such servers, the one that became it later.
+    pub(crate) fn primary_of(&self, queue: usize) -> Option<usize> {
+        let servers = self.observations.iter().enumerate();
+        let reigns = servers.filter_map(|(server, seen)| {
+            let last = seen.iter().rposition(|it| it.leads(queue))?;
+            let reign = seen[..=last].iter().rev().take_while(|it| it.leads(queue));
+            let has_stepped_down = seen[last..].iter().any(|it| it.primary.is_some());
+            Some((!has_stepped_down, reign.last()?.time, server))
+        });
+        reigns.max().map(|(_, _, server)| server)
+    }
+
+    /// True if a server has had this queue when it last showed any.
+    pub(crate) fn holds(&self, server: usize, queue: usize) -> bool {
+        let mut latest_first = self.observations[server].iter().rev();
+        let last = latest_first.find(|seen| seen.queues.iter().any(Option::is_some));
+        last.is_some_and(|seen| seen.queues[queue].is_some())
+    }
+
+    /// What a node may have lost in the restarts between two of its lives.
+    pub(crate) fn forgotten(&self, node: usize, earlier: usize, later: usize) -> Forgotten {
+        let lives = self.lives[node][earlier + 1..=later].iter();
+        lives
+            .map(|life| life.forgotten)
+            .max()
+            .unwrap_or(Forgotten::Nothing)
+    }
+}

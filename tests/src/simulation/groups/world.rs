@@ -1,0 +1,331 @@
+//! Carries out a plan: forms the group, applies the events, ends all faults, and has the history checked.
+
+mod faults;
+mod supervisor;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::{IpAddr, Ipv4Addr};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::random::Random;
+use persistence::disk::MemoryDisk;
+use runtime::simulation::{Conditions, Host, Process, Simulation};
+
+use self::faults::Repair;
+use self::supervisor::Absence;
+use super::checks::recovery::{self, RECOVERY_TIME};
+use super::checks::{losses, messages, service, states};
+use super::clients::{Shared, bystander, channel, observer, operator, scanner, worker};
+use super::events::{Moment, Traffic};
+use super::history::{Forgotten, History, Job, Time, Trouble};
+use super::nodes::Node;
+use super::plan::Plan;
+use super::violation::{Rule, Violation};
+use super::{boot, story};
+use crate::simulated_server::START;
+
+const CLIENTS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 1, 1));
+/// The host of the observers and the operator, whose links always work.
+const OBSERVERS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 1, 2));
+/// Time between two looks at the processes, and at a condition that is awaited.
+const LOOK: Duration = Duration::from_millis(50);
+/// Longest wait of an event for its lines in the logs.
+const MAX_WAIT_FOR_LOG: Duration = Duration::from_secs(6);
+/// Time in which the last writes of the workers end.
+const LAST_WRITES: Duration = Duration::from_millis(500);
+
+/// Counts of a run that has broken no rule.
+pub(super) struct Figures {
+    pub(super) acknowledged: usize,
+    pub(super) excused_losses: usize,
+}
+
+/// The result of a run.
+pub(super) struct Ending {
+    pub(super) verdict: Result<Figures, Violation>,
+    pub(super) time: Time,
+    /// A hash of all bytes on the network, with their senders and receivers.
+    pub(super) digest: u64,
+}
+
+struct World {
+    machine: Simulation,
+    shared: Rc<Shared>,
+    nodes: Vec<Node>,
+    /// By node.
+    absences: BTreeMap<usize, Absence>,
+    /// With their times.
+    repairs: Vec<(Time, Repair)>,
+    observers: Rc<Host>,
+    /// Number of addresses that nodes have had.
+    used_addresses: u8,
+    dice: Random,
+}
+
+/// Runs a plan without the events whose indexes are `left_out`. A real process can do that only once.
+pub(super) fn run(plan: Plan, left_out: &[usize]) -> Ending {
+    std::env::set_current_dir(boot::DIRECTORY).expect("Linux has this directory");
+    story::collect_logs();
+    let mut world = World::new(plan);
+    let hasher = Rc::new(RefCell::new(DefaultHasher::new()));
+    let digest = hasher.clone();
+    world.machine.watch_traffic(move |from, to, bytes| {
+        (from, to, bytes).hash(&mut *hasher.borrow_mut());
+    });
+    Ending {
+        verdict: world.play(left_out),
+        time: world.now(),
+        digest: digest.borrow().finish(),
+    }
+}
+
+fn node_address(number: u8) -> IpAddr {
+    Ipv4Addr::new(10, 0, 0, 10 + number).into()
+}
+
+impl World {
+    fn new(plan: Plan) -> World {
+        let conditions = Conditions {
+            further_processors: 3,
+            time_flows: true,
+            stall_percent: 2,
+            max_stall: Duration::from_millis(2),
+            ..Conditions::default()
+        };
+        let machine = Simulation::new(plan.seed, conditions, Duration::from_millis(START.0 as u64));
+        let count = plan.nodes();
+        let shared = Rc::new(Shared {
+            history: RefCell::new(History {
+                observations: vec![Vec::new(); plan.servers.len()],
+                lives: vec![Vec::new(); count],
+                ..History::default()
+            }),
+            addresses: RefCell::new((0..count as u8).map(node_address).collect()),
+            traffic: Cell::new(plan.first_traffic),
+            plan,
+        });
+        let hosts = Vec::from_iter((0..count).map(|node| shared.host(node)));
+        let nodes = (0..count).map(|node| {
+            let configuration = boot::configuration(&shared.plan, node, &hosts);
+            Node::new(
+                shared.plan.name(node),
+                shared.address(node).ip(),
+                &configuration,
+            )
+        });
+        let observers = Host::new("observers", OBSERVERS, Arc::new(MemoryDisk::default()));
+        machine.add_host(&observers);
+        World {
+            nodes: nodes.collect(),
+            absences: BTreeMap::new(),
+            repairs: Vec::new(),
+            used_addresses: count as u8,
+            dice: Random::new(!shared.plan.seed),
+            machine,
+            shared,
+            observers,
+        }
+    }
+
+    fn now(&self) -> Time {
+        self.machine.now()
+    }
+
+    fn tell(&self, node: usize, text: impl std::fmt::Display) {
+        story::tell(
+            self.now(),
+            format_args!("{} {text}", self.shared.plan.name(node)),
+        );
+    }
+
+    /// Starts a client on the host of the observers.
+    fn start_client(&self, client: impl FnOnce(&Shared) + 'static) -> Rc<Process> {
+        self.start_on(&self.observers, client)
+    }
+
+    fn start_on(&self, host: &Rc<Host>, client: impl FnOnce(&Shared) + 'static) -> Rc<Process> {
+        let shared = self.shared.clone();
+        self.machine.start(host, move || {
+            client(&shared);
+            0
+        })
+    }
+
+    fn play(&mut self, left_out: &[usize]) -> Result<Figures, Violation> {
+        self.form()?;
+        let shared = self.shared.clone();
+        for (index, event) in shared.plan.events.iter().enumerate() {
+            // An event that is left out still takes its time, so that the others keep their distances.
+            self.await_moment(event.moment)?;
+            if !left_out.contains(&index) {
+                self.apply(event);
+            }
+        }
+        while !self.repairs.is_empty() || self.absences.values().any(Absence::will_end) {
+            self.pass(LOOK)?;
+        }
+        let recovered = self.recover();
+        let history = shared.history.borrow();
+        states::check(&shared.plan, &history)?;
+        let excused_losses = match recovered? {
+            Some(last_jobs) => losses::check(&shared.plan, &history, &last_jobs)?,
+            None => 0,
+        };
+        messages::check(&shared.plan, &history)?;
+        service::check(&shared.plan, &history)?;
+        let acknowledgments = history
+            .writes
+            .iter()
+            .filter_map(|write| write.outcome.time());
+        Ok(Figures {
+            acknowledged: acknowledgments.count(),
+            excused_losses,
+        })
+    }
+
+    fn form(&mut self) -> Result<(), Violation> {
+        let shared = self.shared.clone();
+        for node in (0..shared.plan.nodes()).rev() {
+            self.nodes[node].set_sync_time(shared.plan.sync_time);
+            self.start(node, Forgotten::Nothing);
+        }
+        for server in 0..shared.plan.servers.len() {
+            self.start_client(move |shared| observer::observe(shared, server));
+        }
+        let clients = Host::new("clients", CLIENTS, Arc::new(MemoryDisk::default()));
+        self.machine.add_host(&clients);
+        let plan = &shared.plan;
+        for index in 0..worker::workers(plan).len() {
+            self.start_on(&clients, move |shared| worker::work(shared, index));
+        }
+        for (is_there, client) in [
+            (plan.has_plain_port, scanner::scan as fn(&Shared)),
+            (plan.has_channel, channel::publish),
+            (plan.has_channel, channel::subscribe),
+            (plan.has_bystander, bystander::stand_by),
+        ] {
+            if is_there {
+                self.start_on(&clients, client);
+            }
+        }
+        let forming = self.start_client(operator::form);
+        self.await_success(|_| {
+            if forming.is_alive() {
+                return Err(Rule::Forms.broken("some nodes don't know each other".to_owned()));
+            }
+            Ok(())
+        })?;
+        self.pass(Duration::from_secs(1))?;
+        story::tell(self.now(), "all nodes are ready");
+        shared.history.borrow_mut().formed = self.now();
+        self.nodes.iter_mut().for_each(Node::copy_disk);
+        Ok(())
+    }
+
+    /// Lets the workers write again and then rest. Returns the jobs of each queue, or None if the manual asks for a person.
+    fn recover(&mut self) -> Result<Option<Vec<Vec<Job>>>, Violation> {
+        let shared = self.shared.clone();
+        // The operator's last command may still be under way.
+        self.pass(Duration::from_secs(1))?;
+        story::tell(self.now(), "all faults have ended");
+        if recovery::needs_person(&shared.plan, &shared.history.borrow()) {
+            return Ok(None);
+        }
+        if !shared.plan.layout.fails_over() {
+            self.mend_roles()?;
+        }
+        shared.traffic.set(Traffic::Busy);
+        let since = self.now();
+        self.await_success(|history| recovery::accepts_writes(&shared.plan, history, since))?;
+        shared.traffic.set(Traffic::Quiet);
+        self.pass(LAST_WRITES)?;
+        let since = self.now();
+        let servers = 0..shared.plan.servers.len();
+        let running = Vec::from_iter(servers.filter(|server| !self.absences.contains_key(server)));
+        self.await_success(|history| recovery::common_jobs(&shared.plan, history, &running, since))
+            .map(Some)
+    }
+
+    /// A server of a pair or a chain restarts in the role in which it was last seen, which a switch may have outdated.
+    /// And a FAILOVER that is aborted over a broken link can leave two primaries.
+    fn mend_roles(&mut self) -> Result<(), Violation> {
+        let shared = self.shared.clone();
+        let needs_care = |trouble: Trouble| trouble.is_restart() || trouble == Trouble::Links;
+        if !shared
+            .history
+            .borrow()
+            .disturbances
+            .iter()
+            .any(|one| needs_care(one.trouble))
+        {
+            return Ok(());
+        }
+        // A FAILOVER waits for a replica that has gone silent.
+        for server in 0..shared.plan.servers.len() {
+            self.start_client(move |shared| {
+                _ = operator::command(shared, server, "FAILOVER ABORT")
+            });
+        }
+        self.pass(Duration::from_secs(5))?;
+        let history = shared.history.borrow();
+        let latest = history.observations.iter().filter_map(|seen| seen.last());
+        if latest.filter(|seen| seen.primary.is_none()).count() != 1 {
+            let primary = history.primary_of(0).unwrap_or(0);
+            self.start_client(move |shared| operator::appoint(shared, primary));
+        }
+        Ok(())
+    }
+
+    /// Runs until `check` succeeds, for at most [`RECOVERY_TIME`].
+    fn await_success<T>(
+        &mut self,
+        check: impl Fn(&History) -> Result<T, Violation>,
+    ) -> Result<T, Violation> {
+        let end = self.now() + RECOVERY_TIME;
+        loop {
+            let result = check(&self.shared.history.borrow());
+            if result.is_ok() || self.now() >= end {
+                return result;
+            }
+            self.pass(LOOK)?;
+        }
+    }
+
+    fn await_moment(&mut self, moment: Moment) -> Result<(), Violation> {
+        match moment {
+            Moment::After(time) => self.pass(time),
+            Moment::AfterRestarts(time) => {
+                while self.absences.values().any(Absence::will_end) {
+                    self.pass(LOOK)?;
+                }
+                self.pass(time)
+            }
+            Moment::AfterLogLines(count) => {
+                let lines = story::log_lines() + count;
+                self.run(MAX_WAIT_FOR_LOG, || story::log_lines() >= lines)
+            }
+        }
+    }
+
+    fn pass(&mut self, time: Duration) -> Result<(), Violation> {
+        self.run(time, || false)
+    }
+
+    /// Runs until `is_done`, for at most `limit`. Meanwhile faults end, and processes are restarted.
+    fn run(&mut self, limit: Duration, is_done: impl Fn() -> bool) -> Result<(), Violation> {
+        let end = self.now() + limit;
+        while self.now() < end && !is_done() {
+            let next_look = end.min(self.now() + LOOK);
+            while self.now() < next_look && !is_done() {
+                self.machine.step_until(next_look);
+            }
+            self.repair();
+            (0..self.nodes.len()).try_for_each(|node| self.supervise(node))?;
+        }
+        Ok(())
+    }
+}
