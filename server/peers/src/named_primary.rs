@@ -23,7 +23,7 @@ use config::topic::replication::{Primary, SentinelGroup};
 use config::value::Text;
 use data::resp::value::Value;
 use runtime::clock::Instant;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 use tls::Certificates;
@@ -333,7 +333,7 @@ fn is_here(primary: &Primary, settings: &Settings) -> bool {
     let is_announced = own.announce_ip.as_ref() == Some(&primary.host) && primary.port == port;
     // Another server may have the same port on another address. A port that is only announced is that of a proxy.
     let is_own = |address: &SocketAddr| {
-        is_local(address.ip())
+        runtime::host::has_address(address.ip())
             && (!settings.listens_on(primary.port) || is_bound(address, settings))
     };
     is_announced || addresses(primary).is_ok_and(|found| found.iter().any(is_own))
@@ -352,19 +352,6 @@ fn is_bound(address: &SocketAddr, settings: &Settings) -> bool {
             }
         }
     })
-}
-
-/// True if this machine has the address. A packet to an own address has this address as its source, too. None is sent.
-fn is_local(ip: IpAddr) -> bool {
-    let any = match ip {
-        IpAddr::V4(_) => "0.0.0.0:0",
-        IpAddr::V6(_) => "[::]:0",
-    };
-    let source = UdpSocket::bind(any).and_then(|socket| {
-        socket.connect((ip, 9))?;
-        socket.local_addr()
-    });
-    source.is_ok_and(|source| source.ip() == ip)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The machine and the process, as the server's code sees them. Several simulated servers share one real process, so each needs
 //! its own answers.
 
+use std::net::{IpAddr, UdpSocket};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,6 +18,20 @@ pub fn name() -> String {
     on_host!(|_, process| process.host.name.clone());
     let names = rustix::system::uname();
     names.nodename().to_string_lossy().into_owned()
+}
+
+/// True if the machine has this address. A packet to an own address has this address as its source, too. None is sent.
+pub fn has_address(ip: IpAddr) -> bool {
+    on_host!(|_, process| process.host.has_address(ip));
+    let any = match ip {
+        IpAddr::V4(_) => "0.0.0.0:0",
+        IpAddr::V6(_) => "[::]:0",
+    };
+    let source = UdpSocket::bind(any).and_then(|socket| {
+        socket.connect((ip, 9))?;
+        socket.local_addr()
+    });
+    source.is_ok_and(|source| source.ip() == ip)
 }
 
 /// ID of this process.

@@ -22,6 +22,7 @@ pub struct Host {
     pub(crate) disk: Arc<dyn LocalDisk>,
     /// Milliseconds by which its wall clock is ahead.
     pub(super) clock_error: Cell<i64>,
+    is_behind_nat: Cell<bool>,
 }
 
 impl Host {
@@ -32,12 +33,22 @@ impl Host {
             address,
             disk,
             clock_error: Cell::default(),
+            is_behind_nat: Cell::default(),
         })
     }
 
     /// Its IP address.
     pub fn address(&self) -> IpAddr {
         self.address
+    }
+
+    /// From now on its processes don't recognize its address as their own, as in a container whose port is published.
+    pub fn put_behind_nat(&self) {
+        self.is_behind_nat.set(true);
+    }
+
+    pub(crate) fn has_address(&self, ip: IpAddr) -> bool {
+        ip.is_loopback() || ip == self.address && !self.is_behind_nat.get()
     }
 
     /// Moves its wall clock.

@@ -85,6 +85,10 @@ pub(super) fn configuration(plan: &Plan, node: usize, hosts: &[String]) -> Strin
         return text;
     };
     line("enable-debug-command yes");
+    let micros = plan.key_time.as_micros();
+    line(&format!(
+        "rdb-key-save-delay {micros}\nkey-load-delay {micros}"
+    ));
     line(&format!("cores {}", server.cores));
     line(&format!(
         "repl-diskless-sync-delay {}",
@@ -92,7 +96,7 @@ pub(super) fn configuration(plan: &Plan, node: usize, hosts: &[String]) -> Strin
     ));
     match server.persistence {
         Persistence::Off => line("save \"\""),
-        Persistence::Snapshots => line("save 15 1"),
+        Persistence::Snapshots => line(&format!("save {} 1", plan.save_period.as_secs())),
         Persistence::Aof(sync) => line(&format!("appendonly yes\nappendfsync {sync}")),
     }
     for (is_on, setting) in [

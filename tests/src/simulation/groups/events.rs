@@ -186,16 +186,15 @@ pub(crate) fn draw(dice: &mut Random, plan: &Plan) -> Vec<Event> {
     if !is_planned {
         kinds.extend(UNPLANNED);
     }
-    let first = one_of(dice, &kinds);
-    kinds.retain(|_| dice.below(2) == 0);
-    kinds.push(first);
+    let kinds = Vec::from_iter((0..2 + dice.below(4)).map(|_| one_of(dice, &kinds)));
     let mut drawer = Drawer {
-        may_lose_volumes: !is_planned && dice.below(3) == 0,
-        may_lose_server: !is_planned && plan.layout.fails_over() && dice.below(4) == 0,
+        may_lose_volumes: !is_planned && dice.below(5) == 0,
+        may_lose_server: !is_planned && plan.layout.fails_over() && dice.below(3) == 0,
+        bypasses_sentinels: dice.below(4) == 0,
         dice,
         plan,
     };
-    let count = 3 + drawer.dice.below(8);
+    let count = 4 + drawer.dice.below(9);
     (0..count).map(|_| drawer.event(&kinds)).collect()
 }
 
@@ -205,6 +204,8 @@ struct Drawer<'a> {
     may_lose_volumes: bool,
     /// True until one node has been drawn that stays off.
     may_lose_server: bool,
+    /// True if the operator of a group also sends FAILOVER to its primary.
+    bypasses_sentinels: bool,
 }
 
 impl Drawer<'_> {
@@ -333,21 +334,18 @@ impl Drawer<'_> {
 
     fn switch(&mut self) -> (Target, Order) {
         match (self.plan.layout, self.dice.below(4)) {
-            (Layout::Cluster, 0) => {
-                let queues = self.plan.queues().len();
-                let receiver = Target::Primary {
-                    queue: self.index(queues),
-                };
-                (receiver, Order::MoveQueue(self.index(queues)))
+            (Layout::Cluster, 0 | 1) => {
+                let queue = self.index(self.plan.queues().len());
+                (self.primary(), Order::MoveQueue(queue))
             }
             (Layout::Cluster, _) => (self.replica(), Order::ClusterFailover),
-            (Layout::Group, 0 | 1) => {
+            (Layout::Group, choice) if choice < 2 || !self.bypasses_sentinels => {
                 let sentinel = Target::Sentinel(self.index(self.plan.sentinels));
                 (sentinel, Order::SentinelFailover)
             }
             (Layout::Chain, 0) => (self.replica(), Order::FollowPrimary),
             (_, 2) => {
-                let wait = self.time(&[1, 1000]);
+                let wait = self.time(&[3, 1000]);
                 (self.primary(), Order::AbortedFailover(wait))
             }
             _ => (self.primary(), Order::Failover),

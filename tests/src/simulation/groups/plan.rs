@@ -82,6 +82,8 @@ pub(crate) struct Plan {
     pub(crate) sentinels: usize,
     /// True if nodes know each other by host names.
     pub(crate) uses_names: bool,
+    /// True if the servers don't know the addresses that others know them by.
+    pub(crate) is_behind_nat: bool,
     /// True for `replicas-before-reply 1`.
     pub(crate) confirms_writes: bool,
     /// True if a worker uses `plain-port`.
@@ -98,6 +100,10 @@ pub(crate) struct Plan {
     pub(crate) hands_over_at_shutdown: bool,
     /// `repl-diskless-sync-delay`.
     pub(crate) sync_delay_seconds: u64,
+    /// The time after which a server with snapshots saves a change.
+    pub(crate) save_period: Duration,
+    /// The time that saving or loading a key takes. It stands for a large data set.
+    pub(crate) key_time: Duration,
     /// The silence after which a node counts as down.
     pub(crate) timeout: Duration,
     /// The usual time of a sync of a file.
@@ -113,7 +119,9 @@ impl Plan {
         let dice = &mut Random::new(seed);
         let layout = one_of(
             dice,
-            &[Pair, Chain, Group, Group, Group, Group, Cluster, Cluster],
+            &[
+                Pair, Chain, Group, Group, Group, Group, Cluster, Cluster, Cluster,
+            ],
         );
         let confirms_writes = layout.fails_over() && dice.below(4) == 0;
         let primaries = match layout {
@@ -148,6 +156,7 @@ impl Plan {
             servers,
             sentinels: if layout == Group { 3 } else { 0 },
             uses_names: layout != Cluster && dice.below(3) == 0,
+            is_behind_nat: layout == Group && dice.below(4) == 0,
             confirms_writes,
             has_plain_port: dice.below(4) == 0,
             has_http_port: dice.below(8) == 0,
@@ -155,7 +164,9 @@ impl Plan {
             has_channel: dice.below(4) == 0,
             has_bystander: dice.below(4) == 0,
             hands_over_at_shutdown: layout.fails_over() && dice.below(4) == 0,
-            sync_delay_seconds: one_of(dice, &[0, 1, 5]),
+            sync_delay_seconds: one_of(dice, &[0, 1, 5, 5]),
+            save_period: Duration::from_secs(one_of(dice, &[2, 3600])),
+            key_time: Duration::from_millis(one_of(dice, &[0, 0, 200, 700])),
             timeout: Duration::from_millis(one_of(dice, &[1500, 3000, 5000])),
             sync_time: Duration::from_micros(one_of(dice, &[100, 2000, 30_000])),
             first_traffic: one_of(
@@ -211,8 +222,11 @@ impl fmt::Display for Plan {
             f,
             "Seed {seed}: {layout:?}, down after {timeout:?}, full syncs after {delay}s, an fsync takes {sync:?}"
         )?;
+        let (period, key) = (self.save_period, self.key_time);
+        write!(f, ", saves after {period:?}, a key takes {key:?}")?;
         for (is_on, option) in [
             (self.uses_names, "host names"),
+            (self.is_behind_nat, "behind NAT"),
             (self.confirms_writes, "replicas-before-reply 1"),
             (self.has_plain_port, "plain-port"),
             (self.has_http_port, "http-port"),

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 
 use super::plan::Plan;
@@ -50,6 +51,16 @@ pub fn run_here(seed: u64, left_out: &[usize]) -> ! {
         finish_early(Rule::NoCrash.broken(evidence).to_string(), String::new());
     }));
     std::thread::spawn(watch);
+    // Each simulated socket has real descriptors, and killed processes keep theirs.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: maximum,
+            maximum,
+        },
+    )
+    .expect("the hard limit is allowed");
     let ending = world::run(plan, left_out);
     let figures = format!(
         "{:.1?} simulated, digest {:016x}",

@@ -275,6 +275,9 @@ impl World {
         let latest = history.observations.iter().filter_map(|seen| seen.last());
         if latest.filter(|seen| seen.primary.is_none()).count() != 1 {
             let primary = history.primary_of(0).unwrap_or(0);
+            drop(history);
+            // The operator does not know which server has the newest data, so this is no planned change.
+            self.disturb(primary, Trouble::Outage, Duration::ZERO);
             self.start_client(move |shared| operator::appoint(shared, primary));
         }
         Ok(())

@@ -13,10 +13,15 @@ use crate::simulation::groups::violation::{Rule, Violation};
 
 /// Time after the end of a fault in which a group may still be recovering from it.
 pub(super) const AFTERMATH: Duration = Duration::from_secs(30);
-/// A server takes part in a failover if nothing has disturbed it for this time before.
+/// A server takes part in a failover if nothing but a restart has disturbed it for this time before.
 const SETTLING: Duration = Duration::from_secs(10);
 /// Time between the choice of a replica and its promotion. Writes of that time may reach only the others.
 const CHOICE: Duration = Duration::from_secs(2);
+
+/// A server takes part in a failover that begins this long after its restart.
+const REJOINING: Duration = Duration::from_secs(1);
+/// Longest time that a save takes beyond its keys, and the largest number of keys.
+const SAVING: (Duration, u32) = (Duration::from_secs(1), 3);
 
 /// Returns the number of excused losses. `last_jobs` has the content of each queue at the end.
 pub(crate) fn check(
@@ -148,13 +153,28 @@ impl<'a> Loss<'a> {
         recent.all(|one| one.trouble == Trouble::CleanRestart && is_alone(one))
     }
 
-    /// True if a server's files may lack the write after the restarts between two of its lives.
-    fn may_be_forgotten(&self, server: usize, earlier: usize, later: usize) -> bool {
-        match self.history.forgotten(server, earlier, later) {
+    /// True if a server's files may lack the write, which it has shown in `sight`, after the restarts up to a later life.
+    fn may_be_forgotten(&self, server: usize, sight: &Observation, life: usize) -> bool {
+        match self.history.forgotten(server, sight.life, life) {
             Forgotten::Nothing => false,
-            Forgotten::Unsaved => !self.write.is_flush,
+            Forgotten::Unsaved => !self.write.is_flush && !self.was_saved(server, sight),
             Forgotten::Anything => true,
         }
+    }
+
+    /// True if a server has had the write for so long before `sight` that it must have finished a snapshot with it.
+    fn was_saved(&self, server: usize, sight: &Observation) -> bool {
+        // A save may just have begun without the write.
+        let span = self.plan.save_period + 2 * (SAVING.0 + SAVING.1 * self.plan.key_time);
+        let times = sight.time.saturating_sub(span)..=sight.time;
+        let mut observations = self.history.observations[server]
+            .iter()
+            .filter(|seen| times.contains(&seen.time));
+        !self.plan.has_bystander
+            && self.acknowledged < *times.start()
+            && self.is_undisturbed(server, &times)
+            && observations
+                .all(|seen| seen.queues[self.write.queue].is_some() && !self.is_missing_in(seen))
     }
 
     /// True if no server has persistence, and each one that has shown a job has then shown its removal.
@@ -271,7 +291,7 @@ impl<'a> Loss<'a> {
             .is_some_and(|sight| {
                 sight.primary.is_none()
                     && sight.life < life
-                    && !self.may_be_forgotten(server, sight.life, life)
+                    && !self.may_be_forgotten(server, sight, life)
             })
     }
 
@@ -286,14 +306,23 @@ impl<'a> Loss<'a> {
         let mut observations = self.history.observations[server].iter();
         let without =
             observations.find(|seen| seen.time > sight.time && self.is_missing_in(seen))?;
-        let is_explained = self.may_be_forgotten(server, sight.life, without.life);
+        let is_explained = self.may_be_forgotten(server, sight, without.life);
         (!is_explained && without.time > takeover.begun).then_some(without.time)
     }
 
-    /// True if a server ran undisturbed during a takeover, and all links worked.
+    /// True if a server ran during a takeover, and all links worked.
     fn took_part(&self, server: usize, takeover: &Takeover<'_>) -> bool {
         let times = takeover.begun.saturating_sub(SETTLING)..=takeover.first_seen.time;
-        self.is_undisturbed(server, &times)
+        let mut disturbances = self
+            .history
+            .disturbances
+            .iter()
+            .filter(|one| one.touches(&times));
+        let has_rejoined = |one: &Disturbance| {
+            one.trouble.is_restart() && one.until.saturating_add(REJOINING) < takeover.begun
+        };
+        disturbances
+            .all(|one| one.trouble != Trouble::Links && (one.node != server || has_rejoined(one)))
     }
 
     fn is_undisturbed(&self, server: usize, times: &RangeInclusive<Time>) -> bool {

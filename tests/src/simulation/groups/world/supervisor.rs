@@ -183,6 +183,9 @@ impl World {
             forgotten,
         });
         self.nodes[node].start(&self.machine, self.shared.address(node).ip(), flags);
+        if plan.is_behind_nat {
+            self.nodes[node].host.put_behind_nat();
+        }
     }
 }
 
