@@ -26,6 +26,11 @@ fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
             Err(error) => return tracing::warn!("Can't ask the Sentinels again: {error}"),
         };
         let replication = &core.context.process.replication;
+        // A server that has found the named address to be its own still needs the answers, to wait for its replicas.
+        if !replication.following.is_replica() && replication.guard.standing() != Standing::Trusted
+        {
+            inquiry.role = None;
+        }
         let is_overruled = replication.guard.is_ordered()
             || replication.failover().is_under_way()
             || core.context.settings.replication.replicaof != inquiry.role;
