@@ -15,36 +15,42 @@ struct KnownFault {
     seeds: &'static [u64],
 }
 
+/// Seeds beyond [`SEEDS`] show rarer faults, and that their rules can fail.
 const KNOWN_FAULTS: &[KnownFault] = &[
     KnownFault {
-        cause: "a primary trusts its AOF, however old it is",
-        rule: Rule::NoOlderData,
-        seeds: &[8],
-    },
-    KnownFault {
-        cause: "a server without persistence loads the file of its last full sync",
-        rule: Rule::NoStaleCache,
-        seeds: &[17, 45],
-    },
-    KnownFault {
-        cause: "Sentinels name the former primary for half a minute after FAILOVER",
-        rule: Rule::ShortPause,
-        seeds: &[29, 114],
+        cause: "a replica of a cluster that has had no link since its start never stands for election",
+        rule: Rule::AcceptsWrites,
+        seeds: &[24],
     },
     KnownFault {
         cause: "Sentinels that don't know of a FAILOVER undo it when the former primary stops",
         rule: Rule::PlannedChange,
-        seeds: &[141, 194],
+        seeds: &[156],
     },
     KnownFault {
-        cause: "a replica of a cluster that restarts while its primary is down never stands for election",
-        rule: Rule::AcceptsWrites,
-        seeds: &[32],
+        cause: "a server without persistence loads the file of its last full sync",
+        rule: Rule::NoStaleCache,
+        seeds: &[159],
     },
     KnownFault {
         cause: "SCAN on plain-port waits until the primary has had a write",
         rule: Rule::OneAnswer,
-        seeds: &[81, 177, 187],
+        seeds: &[265],
+    },
+    KnownFault {
+        cause: "CLUSTER FAILOVER takes a replica that waits for its full sync for caught up",
+        rule: Rule::NewestTakesOver,
+        seeds: &[299],
+    },
+    KnownFault {
+        cause: "Sentinels name the former primary for half a minute after FAILOVER",
+        rule: Rule::ShortPause,
+        seeds: &[435],
+    },
+    KnownFault {
+        cause: "a primary trusts its AOF, however old it is",
+        rule: Rule::NoOlderData,
+        seeds: &[659],
     },
 ];
 
@@ -54,8 +60,14 @@ fn exactly_the_seeds_with_known_faults_break_a_rule() {
     for fault in KNOWN_FAULTS {
         known.extend(fault.seeds.iter().map(|seed| (*seed, fault)));
     }
-    let reports = runner::run_all(Path::new(PROGRAM), 0..SEEDS);
+    let program = Path::new(PROGRAM);
+    let mut reports = runner::run_all(program, 0..SEEDS);
     assert_eq!(reports.len() as u64, SEEDS);
+    reports.extend(
+        known
+            .range(SEEDS..)
+            .map(|(seed, _)| (*seed, runner::run(program, *seed, &[]))),
+    );
     let surprises = reports.into_iter().filter_map(|(seed, report)| {
         match (report.violation, known.get(&seed)) {
             (None, None) => None,
@@ -76,7 +88,7 @@ fn exactly_the_seeds_with_known_faults_break_a_rule() {
 #[test]
 fn a_seed_repeats_its_bytes_and_logs() {
     let mut stories = String::new();
-    for seed in [1, 8, 32] {
+    for seed in [1, 8, 24] {
         let [first, second] = [(); 2].map(|()| runner::run(Path::new(PROGRAM), seed, &[]));
         assert_eq!(first, second, "seed {seed}");
         stories += &first.story;
@@ -86,7 +98,7 @@ fn a_seed_repeats_its_bytes_and_logs() {
 
 #[test]
 fn a_failure_is_reduced_to_the_events_that_matter() {
-    let (program, seed) = (Path::new(PROGRAM), 17);
+    let (program, seed) = (Path::new(PROGRAM), 159);
     let [whole, reduced] = [
         runner::run(program, seed, &[]),
         runner::reduce(program, seed),
