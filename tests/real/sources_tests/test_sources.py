@@ -75,6 +75,16 @@ class Harm(ImportTest):
                 source.ask("CONFIG", "SET", "repl-backlog-size", "4mb")
                 self.assertIn("a snapshot after all", self.assert_harmless(source, 0, *backup, source.address))
 
+    def test_the_fields_of_the_target_are_looked_up_without_their_values(self) -> None:
+        source = self.nearly_full_cache("for i = 1, 400 do redis.call('HSETEX', 'large', 'EX', 9999, 'FIELDS', 1, i, string.rep('v', 5000)) end")
+        source.ask("CONFIG", "SET", "maxmemory", figure(source, "used_memory") + 400_000)
+        target = self.cluster.server(DARTER)
+        both = ["import", source.address, "--to", target.address]
+        for option in ("--once", "--verify"):
+            self.assert_harmless(source, 0, *both, option)
+        target.ask("HSET", "large", "further", 1)
+        self.assertIn('"large"', self.assert_harmless(source, 3, *both, "--verify"))
+
     def test_no_element_is_read_without_room(self) -> None:
         for words in ("'HSET', 'large', i", "'RPUSH', 'large'", "'ZADD', 'large', i"):
             for length in (1, 20):

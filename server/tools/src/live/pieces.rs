@@ -548,48 +548,72 @@ impl<'k> Pieces<'k> {
             Contained::Yes { .. } => {}
         }
         self.position = Some("0".to_owned());
-        Ok(self.is_contained(target, source, horizon)? != Contained::No)
+        self.has_no_further_fields(source, target, horizon)
     }
 
-    /// Reads the value on the side `own`, and looks for each of its elements on the side `other`.
+    /// True if the source has each field of the target's hash. The source is not asked for the values, as these pieces follow from
+    /// the room of the target.
+    fn has_no_further_fields(
+        &mut self,
+        source: &mut Side,
+        target: &mut Side,
+        horizon: fn() -> UnixMillis,
+    ) -> Result<bool> {
+        while let Some(Piece { rows, .. }) = self.next(target)? {
+            let expiries = self.field_expiries(target, &rows)?;
+            for row in &rows {
+                source.send(self.key, &[b"HEXISTS", &self.key.name, &row[0]]);
+            }
+            let replies: Result<Vec<_>> = rows.iter().map(|_| source.reply()).collect();
+            let until = horizon();
+            for (exists, expiry) in replies?.into_iter().zip(&expiries) {
+                if integer(exists)? == 0 && !has_expired(expiry, until) {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Reads the value on the source, and looks for each of its elements on the target.
     fn is_contained(
         &mut self,
-        own: &mut Side,
-        other: &mut Side,
+        source: &mut Side,
+        target: &mut Side,
         horizon: fn() -> UnixMillis,
     ) -> Result<Contained> {
         let key = self.key;
         let mut has_expiries = false;
-        while let Some(Piece { request, rows }) = self.next(own)? {
+        while let Some(Piece { request, rows }) = self.next(source)? {
             let names = rows.iter().map(|row| &row[0]);
             // Each server has its own order of members and fields.
             let is_equal = match self.kind {
                 _ if rows.is_empty() => true,
                 Kind::Set => {
                     let found =
-                        elements(other.ask(key, &command(&[b"SMISMEMBER", &key.name], names))?)?;
+                        elements(target.ask(key, &command(&[b"SMISMEMBER", &key.name], names))?)?;
                     found.len() == rows.len()
                         && found.iter().all(|found| *found == Value::Integer(1))
                 }
                 Kind::Hash => {
                     let values =
-                        elements(other.ask(key, &command(&[b"HMGET", &key.name], names))?)?;
-                    let expiries = self.field_expiries(own, &rows)?;
-                    let other_expiries = self.field_expiries(other, &rows)?;
+                        elements(target.ask(key, &command(&[b"HMGET", &key.name], names))?)?;
+                    let expiries = self.field_expiries(source, &rows)?;
+                    let target_expiries = self.field_expiries(target, &rows)?;
                     has_expiries |= expiries.iter().any(|expiry| expiry != b"-1");
                     let until = horizon();
                     let is_gone = |expiry: Option<&Vec<u8>>| {
                         expiry.is_some_and(|expiry| has_expired(expiry, until))
                     };
                     rows.iter().enumerate().all(|(index, row)| {
-                        let [expiry, other_expiry] =
-                            [&expiries, &other_expiries].map(|all| all.get(index));
-                        is_gone(expiry) && is_gone(other_expiry)
-                            || expiry == other_expiry
+                        let [expiry, target_expiry] =
+                            [&expiries, &target_expiries].map(|all| all.get(index));
+                        is_gone(expiry) && is_gone(target_expiry)
+                            || expiry == target_expiry
                                 && values.get(index).and_then(Value::text) == Some(&row[1])
                     })
                 }
-                _ => self.kind.rows(other.ask(key, &command(&[], &request))?)? == rows,
+                _ => self.kind.rows(target.ask(key, &command(&[], &request))?)? == rows,
             };
             if !is_equal {
                 return Ok(Contained::No);
@@ -599,7 +623,6 @@ impl<'k> Pieces<'k> {
     }
 }
 
-#[derive(PartialEq, Eq)]
 enum Contained {
     No,
     Yes {
