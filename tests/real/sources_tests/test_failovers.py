@@ -137,6 +137,11 @@ class Servers(FailoverTest):
         self.assert_arrival(running, [target], 1)
 
 
+def unpause(server: Node) -> None:
+    """A Sentinel closes all clients of a server whose role it sets, so a connection may end before its reply."""
+    until("the end of the pause", lambda: server.ask("CLIENT", "UNPAUSE"))
+
+
 class Files(FailoverTest):
     def test_a_promoted_replica_gets_the_keys_while_its_sentinel_waits_for_another(self) -> None:
         for program in (REDIS8, DARTER):
@@ -148,7 +153,7 @@ class Files(FailoverTest):
                 with frozen(slow):
                     self.fail_over(sentinel)
                     self.await_name(sentinel, replica)
-                    target.ask("CLIENT", "UNPAUSE")
+                    unpause(target)
                     self.assert_arrival(running, [replica])
 
     def test_a_replica_gets_the_keys_whose_promotion_its_sentinel_has_not_seen_yet(self) -> None:
@@ -159,7 +164,7 @@ class Files(FailoverTest):
         replica.ask("ACL", "SETUSER", "default", "-info")
         self.fail_over(sentinel)
         until("the promotion", lambda: replica.primary_port() is None)
-        target.ask("CLIENT", "UNPAUSE")
+        unpause(target)
         self.await_doubts(running, target)
         replica.ask("ACL", "SETUSER", "default", "+info")
         self.assert_arrival(running, [replica])
@@ -170,7 +175,7 @@ class Files(FailoverTest):
         until("the replica to be listed", lambda: "state=online" in target.ask("INFO", "replication"))
         running = self.held_upload(target, target.address)
         replica.ask("REPLICAOF", "NO", "ONE")
-        target.ask("CLIENT", "UNPAUSE")
+        unpause(target)
         self.await_doubts(running, target)
         target.ask("REPLICAOF", "127.0.0.1", replica.port)
         self.assert_arrival(running, [replica])
@@ -198,7 +203,7 @@ class Files(FailoverTest):
         with cut_off(former):
             successor.ask("CLUSTER", "FAILOVER", "TAKEOVER")
             until("the takeover", lambda: other.ask("CLUSTER", "SLOTS")[0][2][1] == successor.port)
-            former.ask("CLIENT", "UNPAUSE")
+            unpause(former)
             self.assert_arrival(running, [successor, other])
 
     def test_a_plain_port_is_named_as_hiding_failovers(self) -> None:
