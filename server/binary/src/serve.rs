@@ -28,7 +28,7 @@ use std::sync::atomic::Ordering;
 use storage::snapshot::job::unfinished_name;
 use tls::{Certificates, SharedTls};
 
-/// What a server has to do with the system that runs it.
+/// The server's interface to its process manager: the PID file, shutdown signals, and notices of readiness.
 pub trait Supervision {
     /// Called once the listeners are open.
     fn listening(&mut self);

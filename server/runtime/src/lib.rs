@@ -19,7 +19,7 @@
 //! - [`code`]: releases the memory of code that is no longer needed.
 //! - [`address_space`]: the limit of `ulimit -v`, under which the process reserves little.
 //! - [`clock`], [`thread`]: the server's only ways to read the time, to start a thread and to wait for one.
-//! - [`host`]: its only ways to reach its files, to learn its process ID and to exit.
+//! - [`host`]: the disk with the server's data and configuration files, its process ID, and its exit.
 //! - [`counted`]: atomics whose cache lines a simulated machine follows.
 //! - `simulation`: a machine for tests, whose threads, clocks and sockets follow from a seed.
 

@@ -29,17 +29,17 @@ const MAX_RETRY: Duration = Duration::from_millis(3200);
 /// The first local port of outgoing connections, and the number of such ports.
 const LOCAL_PORTS: (usize, usize) = (32_768, 28_000);
 
-/// What happens to the segments from one address to another.
+/// The state of the network path from one address to another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Route {
-    /// They arrive within a fraction of a millisecond.
+    /// Segments arrive within a fraction of a millisecond.
     #[default]
     Open,
-    /// They take this much longer.
+    /// Segments take this much longer.
     Slow(Duration),
-    /// They are dropped, and nobody is told.
+    /// Segments are dropped, and the sender gets no error.
     Silent,
-    /// They are dropped, and the sender gets a reset, as from a firewall.
+    /// Segments are dropped, and the sender gets a reset, as from a firewall.
     Rejecting,
 }
 

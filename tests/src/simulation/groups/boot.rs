@@ -13,7 +13,7 @@ use runtime::simulation::wait_for;
 
 use super::plan::{GROUP, HTTP_PORT, Layout, PLAIN_PORT, PORT, Persistence, Plan, SENTINEL_PORT};
 
-/// The working directory of all hosts. Nobody can write there, so code that goes past its simulated disk fails.
+/// The working directory of all hosts. It is not writable, so a write that bypasses the simulated disk fails.
 pub(super) const DIRECTORY: &str = "/proc";
 pub(super) const CONFIGURATION: &str = "/proc/darter.conf";
 

@@ -131,7 +131,7 @@ pub(crate) enum Order {
     Flush,
 }
 
-/// What the workers do.
+/// The load that the workers put on their queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Traffic {
     /// They add jobs, and remove old ones.

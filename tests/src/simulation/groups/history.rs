@@ -93,7 +93,7 @@ pub(crate) struct Flush {
 }
 
 impl Flush {
-    /// What it has done to a job, unless it has ended before the job was added.
+    /// The removal of the added job by this flush. None if the flush was refused, or had ended before the addition.
     fn removal_after(&self, addition: &Write) -> Option<Write> {
         let has_ended_before = self.outcome.time().is_some_and(|time| time < addition.sent);
         let came_after = addition.outcome.time().is_some_and(|time| time < self.sent);
@@ -144,7 +144,7 @@ pub(crate) struct Subscription {
     pub(crate) messages: Vec<(Time, Message)>,
 }
 
-/// What a server has shown at one moment.
+/// The role and the data that an observer has read from a server at one moment.
 #[derive(Clone, Debug)]
 pub(crate) struct Observation {
     /// The time of the request.
@@ -282,7 +282,7 @@ impl History {
         last.is_some_and(|seen| seen.queues[queue].is_some())
     }
 
-    /// What a node may have lost in the restarts between two of its lives.
+    /// The largest loss of writes that the restarts of a node between two of its processes allow.
     pub(crate) fn forgotten(&self, node: usize, earlier: usize, later: usize) -> Forgotten {
         let lives = self.lives[node][earlier + 1..=later].iter();
         lives

@@ -1,4 +1,4 @@
-//! What a seed draws: the servers, their settings, the clients and the events.
+//! The plan of a run, which follows from its seed: the servers, their settings, the clients and the events.
 
 use std::fmt;
 use std::time::Duration;
@@ -108,7 +108,7 @@ pub(crate) struct Plan {
     pub(crate) timeout: Duration,
     /// The usual time of a sync of a file.
     pub(crate) sync_time: Duration,
-    /// What the workers do while the servers form their group, and from then on.
+    /// The workers' load from the start of the run until an event changes it.
     pub(crate) first_traffic: Traffic,
     pub(crate) events: Vec<Event>,
 }

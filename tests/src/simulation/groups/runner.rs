@@ -40,7 +40,7 @@ pub fn run_here(seed: u64, left_out: &[usize]) -> ! {
     let heading = plan.to_string();
     let finish = move |verdict: String, figures: String| -> ! {
         let report = format!("{verdict}\n{figures}\n{heading}\n{}\n", story::text());
-        // Nobody is left to tell if the reader has gone.
+        // The write fails only if the parent process has ended, and then the report has no reader.
         let _ = std::io::stdout().write_all(report.as_bytes());
         std::process::exit(0)
     };

@@ -1,4 +1,4 @@
-//! The events of a run and the logs of its servers, as text for whoever reads a failure.
+//! The events of a run and the logs of its servers, as the text that is printed for a seed.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;

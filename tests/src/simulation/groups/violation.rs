@@ -75,7 +75,7 @@ impl Rule {
 pub struct Violation {
     /// The rule.
     pub rule: Rule,
-    /// What the clients saw, in one line.
+    /// One line that describes the observation which breaks the rule.
     pub evidence: String,
 }
 

@@ -115,7 +115,7 @@ pub(super) fn ask_once(address: SocketAddr, command: &str) -> io::Result<Reply> 
     Connection::open(address, Duration::from_secs(2))?.ask(command)
 }
 
-/// What a reply that has just come says about a write.
+/// The outcome of a write, from its reply. An acknowledgment gets the current time.
 pub(super) fn outcome_of(reply: &io::Result<Reply>) -> Outcome {
     let is_refusal = |error: &str| {
         error

@@ -13,7 +13,7 @@ use crate::simulation::groups::violation::{Rule, Violation};
 
 /// A supervisor kills a process that has not stopped this long after it was told to.
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
-/// A supervisor restarts a process this long after an exit that nobody has asked for.
+/// A supervisor restarts a process this long after an unexpected exit.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// A node whose process is ending or has ended.
@@ -89,7 +89,7 @@ impl World {
         Ok(())
     }
 
-    /// A process has ended although nobody has asked for that.
+    /// Handles an unexpected exit. It breaks a rule, unless a full disk or a torn file explains it.
     fn note_exit(&mut self, node: usize, process: &Process) -> Result<(), Violation> {
         let end = format!("has ended by itself: {:?}", process.state());
         // A server refuses a damaged AOF. Its operator then gives up the volume.
