@@ -31,6 +31,9 @@ use runtime::clock::since_epoch;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The time that a simulated machine counts for a script's instructions between two readings of the clock.
+const WORK_BETWEEN_READINGS: Duration = Duration::from_micros(50);
+
 /// The clock of time slices.
 pub(super) fn uptime() -> Duration {
     Duration::from_nanos(runtime::clock::nanos())
@@ -46,7 +49,10 @@ pub(super) fn environment(random: Arc<ScriptRandom>) -> Environment {
     Environment {
         redis_version: redis_version(),
         has_deprecated_api: false,
-        now: uptime,
+        now: || {
+            runtime::clock::count_work(WORK_BETWEEN_READINGS);
+            uptime()
+        },
         cpu_time: || CpuTime::of_thread().total(),
         random,
     }

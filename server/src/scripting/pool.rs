@@ -48,8 +48,6 @@ const KEPT_BYTES: usize = 64 << 20;
 
 /// Time after which a script pauses if other cores wait for it.
 const FIRST_SLICE: Duration = Duration::from_millis(1);
-/// The same on a simulated machine. Only readings of the clock take time there, so no script would ever pause.
-const SIMULATED_FIRST_SLICE: Duration = Duration::from_micros(20);
 
 /// Error raised in a script that is rolled back, to run again under more locks.
 const UNDONE: &str = "ERR this run is undone";
@@ -497,8 +495,6 @@ impl Pool {
         // The KILL of a slow script would wait for the long first slices of all scripts that were admitted with it.
         if !script_shard.delays_other_cores() && self.process.scripting.busy.origin().is_none() {
             self.time_limits.first
-        } else if runtime::clock::is_simulated() {
-            Some(SIMULATED_FIRST_SLICE)
         } else {
             Some(FIRST_SLICE)
         }
