@@ -419,9 +419,6 @@ impl CoreThread {
 
     /// Keeps a core from serving clients until all cores have started. Their figures would be missing.
     fn await_others(&self) {
-        if crate::clock::is_simulated() {
-            return;
-        }
         self.starting.fetch_sub(1, Ordering::Release);
         while self.starting.load(Ordering::Acquire) > 0 && !self.stop.load(Ordering::Relaxed) {
             // Most servers begin with core 0 alone, and the polls of many others would slow the start.
