@@ -326,6 +326,43 @@ fn a_failover_that_is_aborted_at_once_leaves_no_pause() {
     }
 }
 
+/// A primary that has got no reply asks again. After a refusal it would stay a primary beside its successor.
+#[test]
+#[ignore = "starts processes"]
+fn the_request_of_a_failover_can_be_repeated() {
+    let mut pair = Pair::start([false, false]);
+    pair.primary.freeze();
+    let id = info(&mut pair.at_replica, "replication", "master_replid");
+    let next_byte = count(&mut pair.at_replica, "replication", "master_repl_offset") + 1;
+    let request = |id: &str| {
+        let command = format!("PSYNC {id} {next_byte} FAILOVER");
+        format!("{:?}", ask(&mut connect(pair.replica.address()), &command))
+    };
+    for reply in [request(&id), request(&id)] {
+        assert!(reply.contains("CONTINUE"), "{reply}");
+    }
+    let reply = request(&"0".repeat(40));
+    assert!(reply.contains("can't be sent to a master"), "{reply}");
+}
+
+/// The other replicas need the backlog to follow it.
+#[test]
+#[ignore = "starts processes"]
+fn the_lifetime_of_the_backlog_counts_from_a_promotion() {
+    let lifetime = Duration::from_secs(2);
+    let mut pair = Pair::start([false, false]);
+    let setting = format!("CONFIG SET repl-backlog-ttl {}", lifetime.as_secs());
+    assert!(ask(&mut pair.at_replica, &setting).is_ok());
+    std::thread::sleep(lifetime);
+    let promoted = Instant::now();
+    assert!(ask(&mut pair.at_replica, "REPLICAOF NO ONE").is_ok());
+    until("the backlog is freed", || {
+        count(&mut pair.at_replica, "replication", "repl_backlog_active") == 0
+    });
+    // The server's own clock advances in steps.
+    assert!(promoted.elapsed() > lifetime * 3 / 4);
+}
+
 /// Lets the commands arrive at the same moment, each from its own client, and awaits the replies.
 fn ask_together(server: &Server, commands: &[&str]) {
     let mut clients = Vec::from_iter(commands.iter().map(|_| connect(server.address())));
