@@ -69,6 +69,9 @@ pub(super) fn configuration(plan: &Plan, node: usize, hosts: &[String]) -> Strin
     let mut text = "protected-mode no\n".to_owned();
     let mut line = |line: &str| writeln!(text, "{line}").expect("a string takes any text");
     let timeout = plan.timeout.as_millis();
+    if plan.has_passwords {
+        line("user nodes on >secret ~* &* +@all");
+    }
     let Some(server) = plan.servers.get(node) else {
         if plan.uses_names {
             line("sentinel resolve-hostnames yes\nsentinel announce-hostnames yes");
@@ -82,9 +85,19 @@ pub(super) fn configuration(plan: &Plan, node: usize, hosts: &[String]) -> Strin
             "sentinel failover-timeout {GROUP} {}",
             3 * timeout
         ));
+        if plan.has_passwords {
+            line(&format!(
+                "sentinel auth-user {GROUP} nodes\nsentinel auth-pass {GROUP} secret"
+            ));
+            line("sentinel sentinel-user nodes\nsentinel sentinel-pass secret");
+        }
+        if plan.forgets_nodes {
+            line(&format!("sentinel forget-after {GROUP} 15000"));
+        }
         return text;
     };
     line("enable-debug-command yes");
+    line(plan.sync_setting);
     let micros = plan.key_time.as_micros();
     line(&format!(
         "rdb-key-save-delay {micros}\nkey-load-delay {micros}"
@@ -103,6 +116,14 @@ pub(super) fn configuration(plan: &Plan, node: usize, hosts: &[String]) -> Strin
         (!server.is_eligible, "replica-priority 0".to_owned()),
         (plan.confirms_writes, "replicas-before-reply 1".to_owned()),
         (plan.has_http_port, format!("http-port {HTTP_PORT}")),
+        (
+            plan.has_short_periods,
+            "repl-ping-replica-period 1\nrepl-backlog-ttl 1".to_owned(),
+        ),
+        (
+            plan.has_passwords,
+            "masteruser nodes\nmasterauth secret".to_owned(),
+        ),
         (plan.has_bystander, "repl-backlog-size 16kb".to_owned()),
         (plan.has_plain_port, format!("plain-port {PLAIN_PORT}")),
         (

@@ -5,7 +5,10 @@ pub(super) mod channel;
 mod connection;
 pub(super) mod observer;
 pub(super) mod operator;
+pub(super) mod replacement;
+mod reshard;
 pub(super) mod scanner;
+pub(super) mod stream;
 pub(super) mod worker;
 
 use std::cell::{Cell, RefCell};
@@ -21,6 +24,12 @@ pub(crate) struct Shared {
     /// The present address of each node, as a client learns it from its own configuration.
     pub(crate) addresses: RefCell<Vec<IpAddr>>,
     pub(crate) traffic: Cell<Traffic>,
+    /// Counts the acknowledged writes to the first queue.
+    pub(crate) first_queue_writes: Cell<usize>,
+    /// True at the end of a run, when the observers also ask for a digest of all data.
+    pub(crate) wants_digests: Cell<bool>,
+    /// The IDs with which the nodes of a cluster began.
+    pub(crate) first_ids: RefCell<Vec<String>>,
 }
 
 impl Shared {

@@ -81,13 +81,15 @@ pub(crate) struct Write {
     pub(crate) outcome: Outcome,
     /// Counts the worker's connections. None through `plain-port`, where one connection may lead to several primaries.
     pub(crate) connection: Option<u32>,
-    /// True for a removal by FLUSHALL.
-    pub(crate) is_flush: bool,
+    /// True for a removal by FLUSHALL, which also replaces the snapshot.
+    pub(crate) is_saved: bool,
 }
 
-/// A FLUSHALL of the operator.
+/// A command by which the operator has deleted the whole first queue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Flush {
+    /// True for FLUSHALL, and false for DEL.
+    pub(crate) is_saved: bool,
     pub(crate) sent: Time,
     pub(crate) outcome: Outcome,
 }
@@ -97,18 +99,20 @@ impl Flush {
     fn removal_after(&self, addition: &Write) -> Option<Write> {
         let has_ended_before = self.outcome.time().is_some_and(|time| time < addition.sent);
         let came_after = addition.outcome.time().is_some_and(|time| time < self.sent);
-        (self.outcome.may_have_effect() && !has_ended_before).then_some(Write {
-            change: Change::Remove,
-            sent: self.sent,
-            outcome: if came_after {
-                self.outcome
-            } else {
-                Outcome::InDoubt
+        (addition.queue == 0 && self.outcome.may_have_effect() && !has_ended_before).then_some(
+            Write {
+                change: Change::Remove,
+                sent: self.sent,
+                outcome: if came_after {
+                    self.outcome
+                } else {
+                    Outcome::InDoubt
+                },
+                connection: None,
+                is_saved: self.is_saved,
+                ..*addition
             },
-            connection: None,
-            is_flush: true,
-            ..*addition
-        })
+        )
     }
 }
 
@@ -127,6 +131,35 @@ pub(crate) struct FailedScan {
     pub(crate) times: RangeInclusive<Time>,
 }
 
+/// A WAIT after a new job.
+#[derive(Clone, Debug)]
+pub(crate) struct Wait {
+    pub(crate) job: Job,
+    /// From the command until the end of the search for the job.
+    pub(crate) times: RangeInclusive<Time>,
+    /// The reply to WAIT.
+    pub(crate) confirmed: usize,
+    /// Number of other servers that have not denied the job right after that reply.
+    pub(crate) possible: usize,
+}
+
+/// An XREAD that has waited for the next entry of the stream.
+#[derive(Clone, Debug)]
+pub(crate) struct StreamRead {
+    pub(crate) server: usize,
+    pub(crate) times: RangeInclusive<Time>,
+    /// The time at which the returned entry was sent. None after a timeout.
+    pub(crate) entry: Option<Time>,
+}
+
+/// A move of a queue's slot, key by key.
+#[derive(Clone, Debug)]
+pub(crate) struct Reshard {
+    pub(crate) queue: usize,
+    /// Ends at [`Time::MAX`] while the move lasts.
+    pub(crate) times: RangeInclusive<Time>,
+}
+
 /// A published message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Message {
@@ -136,7 +169,7 @@ pub(crate) struct Message {
     pub(crate) number: u32,
 }
 
-/// One connection of the subscriber.
+/// One connection of a subscriber.
 #[derive(Clone, Debug)]
 pub(crate) struct Subscription {
     pub(crate) server: usize,
@@ -157,8 +190,12 @@ pub(crate) struct Observation {
     pub(crate) queues: Vec<Option<Vec<Job>>>,
     /// For each queue, true if the server has replied MOVED.
     pub(crate) is_elsewhere: Vec<bool>,
+    /// True if the server has replied LOADING to PING.
+    pub(crate) is_loading: bool,
     /// True if `/readyz` has succeeded. None without an `http-port`.
     pub(crate) is_ready: Option<bool>,
+    /// The reply to DEBUG DIGEST, at the end of a run.
+    pub(crate) digest: Option<String>,
 }
 
 impl Observation {
@@ -195,6 +232,8 @@ pub(crate) enum Trouble {
     SlowDisk,
     FullDisk,
     ClockStep,
+    /// A command by which the operator accepts a loss of writes.
+    Emergency,
 }
 
 /// A time in which a node was not left alone.
@@ -225,7 +264,16 @@ pub(crate) struct History {
     pub(crate) formed: Time,
     pub(crate) writes: Vec<Write>,
     pub(crate) flushes: Vec<Flush>,
-    /// The times at which the bystander has sent commands that may have changed data.
+    /// The times at which the operator has asked for a FAILOVER, or for one by the Sentinels.
+    pub(crate) switches: Vec<Time>,
+    pub(crate) reshards: Vec<Reshard>,
+    /// The nodes of a cluster that have lost their identity.
+    pub(crate) replaced: Vec<usize>,
+    pub(crate) waits: Vec<Wait>,
+    /// The times at which the acknowledged entries of the stream were sent.
+    pub(crate) stream_entries: Vec<Time>,
+    pub(crate) stream_reads: Vec<StreamRead>,
+    /// The times at which other clients than the workers have sent commands that may have changed data.
     pub(crate) other_writes: Vec<Time>,
     pub(crate) redirects: Vec<Redirect>,
     pub(crate) failed_scans: Vec<FailedScan>,
@@ -238,18 +286,31 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// For each change of a job, the attempt that says most about it: the last acknowledged one, or else one that is in doubt.
-    pub(crate) fn effects(&self) -> BTreeMap<(Job, Change), Write> {
+    /// The commands of the workers, and the removals of each job by the first flush that may have found it and by the first that has.
+    pub(crate) fn attempts(&self) -> Vec<Write> {
         let additions = self
             .writes
             .iter()
             .filter(|write| write.change == Change::Add);
         let flushed = additions.flat_map(|addition| {
-            self.flushes
+            let removals = self
+                .flushes
                 .iter()
-                .filter_map(|flush| flush.removal_after(addition))
+                .filter_map(|flush| flush.removal_after(addition));
+            let certain = removals
+                .clone()
+                .find(|removal| removal.outcome.time().is_some());
+            removals
+                .take(1)
+                .filter(|first| first.outcome == Outcome::InDoubt)
+                .chain(certain)
         });
-        let mut attempts = Vec::from_iter(self.writes.iter().copied().chain(flushed));
+        self.writes.iter().copied().chain(flushed).collect()
+    }
+
+    /// For each change of a job, the attempt that says most about it: the last acknowledged one, or else one that is in doubt.
+    pub(crate) fn effects(&self) -> BTreeMap<(Job, Change), Write> {
+        let mut attempts = self.attempts();
         attempts.sort_by_key(|write| (write.outcome.time(), write.outcome.may_have_effect()));
         BTreeMap::from_iter(
             attempts
@@ -258,18 +319,55 @@ impl History {
         )
     }
 
+    /// The time of the first command that may have removed an added job. [`Time::MAX`] if there was none.
+    pub(crate) fn first_removal_of(&self, addition: &Write) -> Time {
+        let flushes = self
+            .flushes
+            .iter()
+            .filter_map(|flush| flush.removal_after(addition));
+        let removals = self.writes.iter().copied().chain(flushes).filter(|write| {
+            write.job == addition.job
+                && write.change == Change::Remove
+                && write.outcome.may_have_effect()
+        });
+        removals.map(|write| write.sent).min().unwrap_or(Time::MAX)
+    }
+
+    /// True if the `running` servers that have the queue have all shown the same jobs after `since`.
+    pub(crate) fn agrees_on(&self, queue: usize, running: &[usize], since: Time) -> bool {
+        let latest = running.iter().filter(|server| self.holds(**server, queue));
+        let mut states = latest.map(|server| {
+            let seen = self.observations[*server]
+                .last()
+                .filter(|seen| seen.time > since)?;
+            seen.queues[queue].as_ref()
+        });
+        let first = states.next();
+        first.is_none_or(|first| first.is_some() && states.all(|state| state == first))
+    }
+
     /// True if nothing has disturbed any node in these times.
     pub(crate) fn is_calm(&self, times: &RangeInclusive<Time>) -> bool {
         !self.disturbances.iter().any(|one| one.touches(times))
+    }
+
+    pub(crate) fn is_resharding(&self, time: Time) -> bool {
+        self.reshards
+            .iter()
+            .any(|reshard| reshard.times.contains(&time))
     }
 
     /// The server that has last been seen as the primary of a queue. Of two such servers, the one that became it later.
     pub(crate) fn primary_of(&self, queue: usize) -> Option<usize> {
         let servers = self.observations.iter().enumerate();
         let reigns = servers.filter_map(|(server, seen)| {
-            let last = seen.iter().rposition(|it| it.leads(queue))?;
-            let reign = seen[..=last].iter().rev().take_while(|it| it.leads(queue));
-            let has_stepped_down = seen[last..].iter().any(|it| it.primary.is_some());
+            let leads = |observation: &Observation| observation.leads(queue);
+            let last = seen.iter().rposition(leads)?;
+            let reign = seen[..=last]
+                .iter()
+                .rev()
+                .take_while(|earlier| leads(earlier));
+            let has_stepped_down = seen[last..].iter().any(|later| later.primary.is_some());
             Some((!has_stepped_down, reign.last()?.time, server))
         });
         reigns.max().map(|(_, _, server)| server)

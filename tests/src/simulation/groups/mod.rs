@@ -1,7 +1,7 @@
 //! Real servers and Sentinels on simulated hosts, under the faults that a seed draws. `README.md` in this directory has the rules
 //! that the runs are checked against.
 //!
-//! - `plan`: what a seed draws. `events`: the kinds of faults and of an operator's commands.
+//! - `plan`: what a seed draws. `events`: the kinds of faults and of an operator's commands, which `draw` chooses.
 //! - `world`: carries out a plan on the `nodes`, which `boot` as the binary does.
 //! - `clients` write the `history`, and the `checks` read only that.
 //! - `story`: the events and the servers' logs as text.
@@ -10,6 +10,7 @@
 mod boot;
 mod checks;
 mod clients;
+mod draw;
 mod events;
 mod history;
 mod nodes;

@@ -17,6 +17,8 @@ use crate::seeds::one_of;
 
 pub(super) struct Node {
     name: String,
+    /// The first text of its configuration file.
+    configuration: String,
     pub(super) host: Rc<Host>,
     has_power: bool,
     /// True if a power cut may have left garbage at the ends of its files.
@@ -38,6 +40,7 @@ impl Node {
         Node {
             host: Host::new(&name, address, Arc::new(disk.clone())),
             name,
+            configuration: configuration.to_owned(),
             has_power: false,
             may_be_torn: false,
             disk,
@@ -72,7 +75,7 @@ impl Node {
         }
     }
 
-    /// Replaces the data files of a node without a process.
+    /// Replaces the files of a node without a process.
     pub(super) fn replace_volume(&self, volume: Volume) {
         if volume == Volume::Same {
             return;
@@ -80,10 +83,15 @@ impl Node {
         // The server names its configuration files by absolute paths, and its data files by relative ones.
         let is_data = |name: &&PathBuf| !name.starts_with(DIRECTORY);
         self.disk.fail_after(None);
-        for name in self.disk.names().iter().filter(is_data) {
+        let is_lost = |name: &&PathBuf| volume == Volume::New || is_data(name);
+        for name in self.disk.names().iter().filter(is_lost) {
             self.disk.remove(name).expect("the file exists");
             let folder = folder_of(name);
             self.disk.sync_folder(folder).expect("the disk works");
+        }
+        if volume == Volume::New {
+            self.disk
+                .put(Path::new(CONFIGURATION), self.configuration.as_bytes());
         }
         if volume == Volume::Old {
             for name in self.old_disk.names().iter().filter(is_data) {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use engine::random::Random;
 
-use super::events::{self, Event, Traffic};
+use super::draw;
+use super::events::{Event, Traffic};
 use crate::seeds::one_of;
 
 /// Name of the group that the Sentinels monitor.
@@ -92,14 +93,29 @@ pub(crate) struct Plan {
     pub(crate) has_http_port: bool,
     /// True if a worker follows REDIRECT.
     pub(crate) uses_redirects: bool,
-    /// True if there is a publisher and a subscriber.
+    /// True if a worker sends WAIT after each new job, and looks for the job on the replicas.
+    pub(crate) uses_wait: bool,
+    /// True if there is a publisher, and a subscriber on each server.
     pub(crate) has_channel: bool,
+    /// True if a stream has a producer and a consumer on `plain-port`.
+    pub(crate) has_stream: bool,
+    /// True if the operator of a cluster moves slots as redis-cli does, and not atomically.
+    pub(crate) moves_key_by_key: bool,
     /// True if a client sends commands of many kinds to all nodes. Its large values soon fill the backlog.
     pub(crate) has_bystander: bool,
     /// True for `shutdown-on-sigterm failover`.
     pub(crate) hands_over_at_shutdown: bool,
+    /// True if the nodes log in at each other.
+    pub(crate) has_passwords: bool,
+    /// True if the Sentinels forget nodes that have been down for some time.
+    pub(crate) forgets_nodes: bool,
+    /// A setting for full syncs, or none.
+    pub(crate) sync_setting: &'static str,
     /// `repl-diskless-sync-delay`.
     pub(crate) sync_delay_seconds: u64,
+    /// True if a primary sends heartbeats every second, and frees its backlog soon after its last replica has left. With the
+    /// default times, a run would be too short for the effects of both.
+    pub(crate) has_short_periods: bool,
     /// The time after which a server with snapshots saves a change.
     pub(crate) save_period: Duration,
     /// The time that saving or loading a key takes. It stands for a large data set.
@@ -110,6 +126,8 @@ pub(crate) struct Plan {
     pub(crate) sync_time: Duration,
     /// The workers' load from the start of the run until an event changes it.
     pub(crate) first_traffic: Traffic,
+    /// True if the events are outages of the first shard, and not a mixture of faults.
+    pub(crate) has_outages: bool,
     pub(crate) events: Vec<Event>,
 }
 
@@ -120,17 +138,22 @@ impl Plan {
         let layout = one_of(
             dice,
             &[
-                Pair, Chain, Group, Group, Group, Group, Cluster, Cluster, Cluster,
+                Pair, Chain, Group, Group, Group, Group, Cluster, Cluster, Cluster, Cluster,
             ],
         );
-        let confirms_writes = layout.fails_over() && dice.below(4) == 0;
+        let has_outages = layout.fails_over() && dice.below(2) == 0;
+        let confirms_writes =
+            layout.fails_over() && dice.below(if has_outages { 8 } else { 4 }) == 0;
         let primaries = match layout {
             Pair => vec![None, Some(0)],
             Chain => vec![None, Some(0), Some(1)],
-            Group if !confirms_writes && dice.below(3) == 0 => vec![None, Some(0)],
+            Group if !confirms_writes && dice.below(if has_outages { 5 } else { 3 }) == 0 => {
+                vec![None, Some(0)]
+            }
             Group => vec![None, Some(0), Some(0)],
             // Each primary needs a replica to confirm its writes.
             Cluster if confirms_writes => vec![None, None, None, Some(0), Some(1), Some(2)],
+            Cluster if has_outages && dice.below(4) > 0 => vec![None, None, None, Some(0), Some(0)],
             Cluster => {
                 let further = (0..dice.below(3)).map(|_| Some(one_of(dice, &[0, 0, 1, 2])));
                 [None, None, None, Some(0)]
@@ -140,7 +163,7 @@ impl Plan {
             }
         };
         let usual = persistence(dice);
-        let is_mixed = dice.below(4) == 0;
+        let is_mixed = dice.below(4) < if has_outages { 3 } else { 1 };
         let mut servers = Vec::from_iter(primaries.into_iter().map(|primary| ServerPlan {
             cores: one_of(dice, &[1, 1, 1, 2, 3]),
             persistence: if is_mixed { persistence(dice) } else { usual },
@@ -150,6 +173,7 @@ impl Plan {
         if layout == Group && servers.len() == 3 && dice.below(5) == 0 {
             servers[2].is_eligible = false;
         }
+        let has_plain_port = dice.below(4) == 0;
         let mut plan = Plan {
             seed,
             layout,
@@ -158,14 +182,33 @@ impl Plan {
             uses_names: layout != Cluster && dice.below(3) == 0,
             is_behind_nat: layout == Group && dice.below(4) == 0,
             confirms_writes,
-            has_plain_port: dice.below(4) == 0,
+            has_plain_port,
             has_http_port: dice.below(8) == 0,
             uses_redirects: layout != Cluster && dice.below(4) == 0,
-            has_channel: dice.below(4) == 0,
-            has_bystander: dice.below(4) == 0,
+            uses_wait: layout != Cluster && dice.below(4) == 0,
+            has_channel: dice.below(if has_plain_port { 2 } else { 8 }) == 0,
+            has_stream: has_plain_port && !has_outages && dice.below(2) == 0,
+            moves_key_by_key: layout == Cluster && !confirms_writes && dice.below(3) == 0,
+            has_bystander: !has_outages && dice.below(4) == 0,
             hands_over_at_shutdown: layout.fails_over() && dice.below(4) == 0,
+            has_passwords: dice.below(4) == 0,
+            forgets_nodes: layout == Group && dice.below(8) == 0,
+            sync_setting: one_of(
+                dice,
+                &[
+                    "",
+                    "",
+                    "",
+                    "",
+                    "",
+                    "repl-diskless-sync no",
+                    "repl-diskless-load swapdb",
+                    "repl-diskless-load on-empty-db",
+                ],
+            ),
             sync_delay_seconds: one_of(dice, &[0, 1, 5, 5]),
-            save_period: Duration::from_secs(one_of(dice, &[2, 3600])),
+            has_short_periods: dice.below(2) == 0,
+            save_period: Duration::from_secs(one_of(dice, &[2, 3600, 3600])),
             key_time: Duration::from_millis(one_of(dice, &[0, 0, 200, 700])),
             timeout: Duration::from_millis(one_of(dice, &[1500, 3000, 5000])),
             sync_time: Duration::from_micros(one_of(dice, &[100, 2000, 30_000])),
@@ -173,9 +216,10 @@ impl Plan {
                 dice,
                 &[Traffic::Busy, Traffic::Busy, Traffic::Busy, Traffic::Quiet],
             ),
+            has_outages,
             events: Vec::new(),
         };
-        plan.events = events::draw(dice, &plan);
+        plan.events = draw::events(dice, &plan);
         plan
     }
 
@@ -188,6 +232,14 @@ impl Plan {
             Layout::Cluster => &QUEUES,
             Layout::Pair | Layout::Chain | Layout::Group => &QUEUES[..1],
         }
+    }
+
+    /// The servers that begin with the first queue.
+    pub(crate) fn first_shard(&self) -> Vec<usize> {
+        let is_in_shard = |server: &usize| {
+            self.layout != Layout::Cluster || self.servers[*server].primary.unwrap_or(*server) == 0
+        };
+        (0..self.servers.len()).filter(is_in_shard).collect()
     }
 
     /// The host name of a node.
@@ -206,6 +258,9 @@ fn persistence(dice: &mut Random) -> Persistence {
         Snapshots,
         Snapshots,
         Snapshots,
+        Snapshots,
+        Snapshots,
+        Aof("everysec"),
         Aof("everysec"),
         Aof("everysec"),
         Aof("always"),
@@ -231,7 +286,13 @@ impl fmt::Display for Plan {
             (self.has_plain_port, "plain-port"),
             (self.has_http_port, "http-port"),
             (self.uses_redirects, "redirects"),
-            (self.has_channel, "a subscriber"),
+            (self.has_short_periods, "short periods"),
+            (self.has_passwords, "passwords"),
+            (self.forgets_nodes, "forget-after"),
+            (!self.sync_setting.is_empty(), self.sync_setting),
+            (self.uses_wait, "WAIT"),
+            (self.has_channel, "subscribers"),
+            (self.has_stream, "a stream"),
             (self.has_bystander, "a bystander"),
             (self.hands_over_at_shutdown, "shutdown-on-sigterm failover"),
             (self.first_traffic == Traffic::Quiet, "no writes at first"),

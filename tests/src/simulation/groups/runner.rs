@@ -21,7 +21,7 @@ pub const RUN_HERE: &str = "--here";
 /// Time between two looks of the watchdog.
 const LOOK: Duration = Duration::from_secs(20);
 /// Processor time after which a run counts as an endless loop.
-const MAX_PROCESSOR_TIME: Duration = Duration::from_secs(120);
+const MAX_PROCESSOR_TIME: Duration = Duration::from_secs(300);
 
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,15 +78,17 @@ pub fn run_here(seed: u64, left_out: &[usize]) -> ! {
     }
 }
 
-/// Aborts a run that loops, or that stands still because a simulated thread waits in the real system. It goes by processor time, so
-/// that a busy machine fails no run.
+/// Aborts a run that loops, or that stands still because a simulated thread waits in the real system. It goes by processor time and
+/// by the state of the main thread, so that a busy machine fails no run.
 fn watch() {
     let mut before = Duration::ZERO;
     loop {
         std::thread::sleep(LOOK);
         let used =
             Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).expect("it is not negative");
-        if used - before < Duration::from_millis(1) || used > MAX_PROCESSOR_TIME {
+        let status = std::fs::read_to_string("/proc/self/status").expect("Linux has this file");
+        let stands_still = used - before < Duration::from_millis(1) && status.contains("State:\tS");
+        if stands_still || used > MAX_PROCESSOR_TIME {
             std::process::abort();
         }
         before = used;

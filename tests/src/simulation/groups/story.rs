@@ -13,7 +13,21 @@ use super::history::Time;
 /// Crates that log facts about the real machine, such as its limits. Events must not depend on their lines.
 const MACHINE_REPORTERS: [&str; 2] = ["launch", "reports"];
 
+/// Parts of the log lines with which the long steps of a server begin.
+const STEP_BEGINNINGS: [&str; 9] = [
+    "Loading RDB produced by",
+    "Full resync requested",
+    "Partial resynchronization not accepted",
+    "Background saving started",
+    "append only file rewriting started",
+    " slots from ",
+    "Requesting votes",
+    "+selected-slave",
+    "FAILOVER requested",
+];
+
 thread_local! {
+    static STEPS: Cell<usize> = const { Cell::new(0) };
     static LINES: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
     static LOG_LINES: Cell<usize> = const { Cell::new(0) };
     static LAST_IN_LOG: RefCell<String> = const { RefCell::new(String::new()) };
@@ -32,6 +46,19 @@ pub(super) fn text() -> String {
 /// Number of lines that all nodes have logged.
 pub(super) fn log_lines() -> usize {
     LOG_LINES.get()
+}
+
+/// Number of loads, full syncs, saves, rewrites, slot moves and promotions that all nodes have begun.
+pub(super) fn steps() -> usize {
+    STEPS.get()
+}
+
+/// The last line that a host has logged.
+pub(super) fn last_line_of(host: &str) -> String {
+    let mark = format!("     {host}: ");
+    LINES
+        .with_borrow(|lines| lines.iter().rfind(|line| line.contains(&mark)).cloned())
+        .unwrap_or_default()
 }
 
 /// Name of the host that has logged last.
@@ -58,6 +85,9 @@ impl Subscriber for Logs {
         event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
             if field.name() == "message" {
                 let line = format!("{seconds:8.3}     {host}: {value:?}");
+                if STEP_BEGINNINGS.iter().any(|words| line.contains(words)) {
+                    STEPS.set(STEPS.get() + 1);
+                }
                 LINES.with_borrow_mut(|lines| lines.push(line));
             }
         });

@@ -25,6 +25,8 @@ pub enum Rule {
     NoStaleCache,
     /// A slot move leaves its keys on the running replicas of the new owner, too.
     MoveKeepsCopies,
+    /// The replicas that WAIT has counted have the write.
+    WaitIsTrue,
     /// When the faults have ended, each client's writes are accepted again.
     AcceptsWrites,
     /// Then each shard has one primary, and its replicas become equal to it.
@@ -39,10 +41,12 @@ pub enum Rule {
     MessagesInOrder,
     /// A subscriber on a group's `plain-port` misses no message while the primary stays, or else is closed.
     NoSilentGap,
+    /// A consumer that waits for the next entry of a stream gets that entry, and no later one.
+    NoSkippedEntry,
 }
 
 impl Rule {
-    pub(super) const ALL: [Rule; 17] = [
+    pub(super) const ALL: [Rule; 19] = [
         Rule::NoCrash,
         Rule::Forms,
         Rule::PossibleState,
@@ -53,6 +57,7 @@ impl Rule {
         Rule::NoOlderData,
         Rule::NoStaleCache,
         Rule::MoveKeepsCopies,
+        Rule::WaitIsTrue,
         Rule::AcceptsWrites,
         Rule::Converges,
         Rule::ShortPause,
@@ -60,6 +65,7 @@ impl Rule {
         Rule::OneAnswer,
         Rule::MessagesInOrder,
         Rule::NoSilentGap,
+        Rule::NoSkippedEntry,
     ];
 
     pub(super) fn broken(self, evidence: String) -> Violation {

@@ -19,8 +19,8 @@ use self::faults::Repair;
 use self::supervisor::Absence;
 use super::checks::recovery::{self, RECOVERY_TIME};
 use super::checks::{losses, messages, service, states};
-use super::clients::{Shared, bystander, channel, observer, operator, scanner, worker};
-use super::events::{Moment, Traffic};
+use super::clients::{Shared, bystander, channel, observer, operator, scanner, stream, worker};
+use super::events::{Action, Moment, Traffic};
 use super::history::{Forgotten, History, Job, Time, Trouble};
 use super::nodes::Node;
 use super::plan::Plan;
@@ -33,8 +33,8 @@ const CLIENTS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 1, 1));
 const OBSERVERS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 1, 2));
 /// Time between two looks at the processes, and at a condition that is awaited.
 const LOOK: Duration = Duration::from_millis(50);
-/// Longest wait of an event for its lines in the logs.
-const MAX_WAIT_FOR_LOG: Duration = Duration::from_secs(6);
+/// Longest wait of an event for its moment.
+const MAX_WAIT: Duration = Duration::from_secs(8);
 /// Time in which the last writes of the workers end.
 const LAST_WRITES: Duration = Duration::from_millis(500);
 
@@ -61,6 +61,8 @@ struct World {
     /// With their times.
     repairs: Vec<(Time, Repair)>,
     observers: Rc<Host>,
+    /// The servers of the first shard, beginning with the one that was the primary at the last `Action::Cast`.
+    cast: Vec<usize>,
     /// Number of addresses that nodes have had.
     used_addresses: u8,
     dice: Random,
@@ -106,6 +108,9 @@ impl World {
             }),
             addresses: RefCell::new((0..count as u8).map(node_address).collect()),
             traffic: Cell::new(plan.first_traffic),
+            first_queue_writes: Cell::new(0),
+            wants_digests: Cell::new(false),
+            first_ids: RefCell::default(),
             plan,
         });
         let hosts = Vec::from_iter((0..count).map(|node| shared.host(node)));
@@ -123,6 +128,7 @@ impl World {
             nodes: nodes.collect(),
             absences: BTreeMap::new(),
             repairs: Vec::new(),
+            cast: shared.plan.first_shard(),
             used_addresses: count as u8,
             dice: Random::new(!shared.plan.seed),
             machine,
@@ -161,7 +167,7 @@ impl World {
         for (index, event) in shared.plan.events.iter().enumerate() {
             // An event that is left out still takes its time, so that the others keep their distances.
             self.await_moment(event.moment)?;
-            if !left_out.contains(&index) {
+            if !left_out.contains(&index) || matches!(event.action, Action::Cast) {
                 self.apply(event);
             }
         }
@@ -171,10 +177,10 @@ impl World {
         let recovered = self.recover();
         let history = shared.history.borrow();
         states::check(&shared.plan, &history)?;
-        let excused_losses = match recovered? {
-            Some(last_jobs) => losses::check(&shared.plan, &history, &last_jobs)?,
-            None => 0,
-        };
+        // A loss says more than the failure to recover that may follow from it.
+        let last_jobs = recovered.as_ref().ok().and_then(Option::as_deref);
+        let excused_losses = losses::check(&shared.plan, &history, last_jobs)?;
+        recovered?;
         messages::check(&shared.plan, &history)?;
         service::check(&shared.plan, &history)?;
         let acknowledgments = history
@@ -205,12 +211,16 @@ impl World {
         for (is_there, client) in [
             (plan.has_plain_port, scanner::scan as fn(&Shared)),
             (plan.has_channel, channel::publish),
-            (plan.has_channel, channel::subscribe),
+            (plan.has_stream, stream::produce),
+            (plan.has_stream, stream::consume),
             (plan.has_bystander, bystander::stand_by),
         ] {
             if is_there {
                 self.start_on(&clients, client);
             }
+        }
+        for server in (0..plan.servers.len()).filter(|_| plan.has_channel) {
+            self.start_on(&clients, move |shared| channel::subscribe(shared, server));
         }
         let forming = self.start_client(operator::form);
         self.await_success(|_| {
@@ -243,11 +253,18 @@ impl World {
         self.await_success(|history| recovery::accepts_writes(&shared.plan, history, since))?;
         shared.traffic.set(Traffic::Quiet);
         self.pass(LAST_WRITES)?;
+        shared.wants_digests.set(true);
         let since = self.now();
-        let servers = 0..shared.plan.servers.len();
-        let running = Vec::from_iter(servers.filter(|server| !self.absences.contains_key(server)));
+        let running = self.running_servers();
         self.await_success(|history| recovery::common_jobs(&shared.plan, history, &running, since))
             .map(Some)
+    }
+
+    fn running_servers(&self) -> Vec<usize> {
+        let servers = 0..self.shared.plan.servers.len();
+        servers
+            .filter(|server| !self.absences.contains_key(server))
+            .collect()
     }
 
     /// A server of a pair or a chain restarts in the role in which it was last seen, which a switch may have outdated.
@@ -277,7 +294,7 @@ impl World {
             let primary = history.primary_of(0).unwrap_or(0);
             drop(history);
             // The operator does not know which server has the newest data, so this is no planned change.
-            self.disturb(primary, Trouble::Outage, Duration::ZERO);
+            self.disturb(primary, Trouble::Emergency, Duration::ZERO);
             self.start_client(move |shared| operator::appoint(shared, primary));
         }
         Ok(())
@@ -307,11 +324,38 @@ impl World {
                 }
                 self.pass(time)
             }
+            Moment::AfterWrites(count) => {
+                let shared = self.shared.clone();
+                let wanted = shared.first_queue_writes.get() + count;
+                self.run(MAX_WAIT, || shared.first_queue_writes.get() >= wanted)
+            }
+            Moment::AfterAgreement => {
+                let (since, running) = (self.now(), self.running_servers());
+                self.await_history(|history| history.agrees_on(0, &running, since))
+            }
+            Moment::AfterPromotion => {
+                let former = self.shared.history.borrow().primary_of(0);
+                self.await_history(|history| history.primary_of(0) != former)
+            }
+            Moment::IntoNextStep(time) => {
+                let steps = story::steps();
+                self.run(MAX_WAIT, || story::steps() > steps)?;
+                self.pass(time)
+            }
             Moment::AfterLogLines(count) => {
                 let lines = story::log_lines() + count;
-                self.run(MAX_WAIT_FOR_LOG, || story::log_lines() >= lines)
+                self.run(MAX_WAIT, || story::log_lines() >= lines)
             }
         }
+    }
+
+    /// Runs until `is_done`, for at most [`MAX_WAIT`].
+    fn await_history(&mut self, is_done: impl Fn(&History) -> bool) -> Result<(), Violation> {
+        let end = self.now() + MAX_WAIT;
+        while self.now() < end && !is_done(&self.shared.history.borrow()) {
+            self.pass(LOOK)?;
+        }
+        Ok(())
     }
 
     fn pass(&mut self, time: Duration) -> Result<(), Violation> {

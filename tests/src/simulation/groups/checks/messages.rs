@@ -1,10 +1,44 @@
-//! Checks the messages that the subscriber has got.
+//! Checks the messages that the subscribers have got, and the entries that the consumer of the stream has got.
 
+use std::time::Duration;
+
+use super::losses::AFTERMATH;
 use crate::simulation::groups::history::{History, Observation};
 use crate::simulation::groups::plan::{Layout, Plan};
 use crate::simulation::groups::violation::{Rule, Violation};
 
+/// Time in which a command reaches its server, and begins to wait there.
+const ARRIVAL: Duration = Duration::from_millis(500);
+
 pub(crate) fn check(plan: &Plan, history: &History) -> Result<(), Violation> {
+    check_subscriptions(plan, history)?;
+    check_stream(plan, history)
+}
+
+fn check_stream(plan: &Plan, history: &History) -> Result<(), Violation> {
+    // FLUSHALL may delete an entry before the consumer has got it.
+    for read in history
+        .stream_reads
+        .iter()
+        .filter(|_| history.flushes.is_empty())
+    {
+        let (sent, answered) = (*read.times.start(), *read.times.end());
+        let until = read.entry.unwrap_or(answered.saturating_sub(ARRIVAL));
+        let mut entries = history.stream_entries.iter();
+        let Some(skipped) = entries.find(|entry| (sent + ARRIVAL..until).contains(entry)) else {
+            continue;
+        };
+        if sent > history.formed && history.is_calm(&(sent.saturating_sub(AFTERMATH)..=answered)) {
+            let name = plan.name(read.server);
+            return Err(Rule::NoSkippedEntry.broken(format!(
+                "the XREAD of {sent:.3?} on {name} has missed the entry of {skipped:.3?}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn check_subscriptions(plan: &Plan, history: &History) -> Result<(), Violation> {
     let allows_gaps =
         !plan.has_plain_port || plan.layout == Layout::Cluster || !has_kept_primary(history);
     for subscription in &history.subscriptions {

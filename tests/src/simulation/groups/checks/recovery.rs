@@ -59,9 +59,10 @@ pub(crate) fn common_jobs(
         let mut holders = states
             .iter()
             .filter(|(_, seen)| seen.queues[queue].is_some());
-        match holders.find(|(_, seen)| seen.queues[queue] != *jobs) {
+        match holders.find(|(_, seen)| seen.queues[queue] != *jobs || seen.digest != leading.digest)
+        {
             Some((replica, _)) => Err(broken(format!(
-                "{replica} differs from {primary} in queue {queue}"
+                "{replica} differs from {primary}, the primary of queue {queue}"
             ))),
             None => Ok(jobs.clone().expect("a primary has its queue")),
         }
@@ -78,17 +79,12 @@ pub(crate) fn needs_person(plan: &Plan, history: &History) -> bool {
         let shard =
             Vec::from_iter((0..plan.servers.len()).filter(|server| history.holds(*server, queue)));
         let outages = Vec::from_iter(outages.iter().filter(|one| shard.contains(&one.node)));
-        let has_failed = |server: &usize| outages.iter().any(|one| one.node == *server);
-        let is_lost = |server: &&usize| {
+        let is_lost = |server: usize| {
             outages
                 .iter()
-                .any(|one| one.node == **server && one.until == Time::MAX)
+                .any(|one| one.node == server && one.until == Time::MAX)
         };
-        let left = shard.iter().filter(|server| !is_lost(server)).count();
-        let (eligible, others): (Vec<usize>, Vec<usize>) = shard
-            .iter()
-            .partition(|server| plan.servers[**server].is_eligible);
-        let has_only_ineligible_data = !others.is_empty() && eligible.iter().all(has_failed);
+        let left = Vec::from_iter(shard.iter().copied().filter(|server| !is_lost(*server)));
         // A server that was killed returns as a new member.
         let has_lost_two_members = outages.iter().any(|one| {
             let times = one.from..=one.until.saturating_add(AFTERMATH);
@@ -96,8 +92,10 @@ pub(crate) fn needs_person(plan: &Plan, history: &History) -> bool {
                 .iter()
                 .any(|other| other.node != one.node && other.touches(&times))
         });
-        left == 0
-            || has_only_ineligible_data
-            || plan.confirms_writes && (left < 2 || has_lost_two_members)
+        let can_lead = |server: &usize| {
+            plan.servers[*server].is_eligible && !history.replaced.contains(server)
+        };
+        !left.iter().any(can_lead)
+            || plan.confirms_writes && (left.len() < 2 || has_lost_two_members)
     })
 }

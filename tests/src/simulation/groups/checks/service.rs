@@ -12,10 +12,13 @@ use crate::simulation::groups::violation::{Rule, Violation};
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// The observer needs two requests for `/readyz` and a read, so only a disagreement of this length counts.
 const MAX_DISAGREEMENT: Duration = Duration::from_secs(2);
+/// A search for a job that takes longer may overlap with a full sync from another primary.
+const MAX_SEARCH: Duration = Duration::from_millis(200);
 /// Redirects count as successive if they come within this time.
 const BOUNCE: Duration = Duration::from_secs(1);
 
 pub(crate) fn check(plan: &Plan, history: &History) -> Result<(), Violation> {
+    check_waits(history)?;
     check_redirects(history)?;
     check_scans(plan, history)?;
     check_readiness(plan, history)?;
@@ -49,18 +52,47 @@ fn check_pauses(plan: &Plan, history: &History) -> Result<(), Violation> {
     Ok(())
 }
 
+fn check_waits(history: &History) -> Result<(), Violation> {
+    for wait in history
+        .waits
+        .iter()
+        .filter(|wait| wait.possible < wait.confirmed)
+    {
+        // A replica may lose the job before the worker has looked for it.
+        let mut disturbances = history.disturbances.iter();
+        let has_restart =
+            disturbances.any(|one| one.trouble.is_restart() && one.touches(&wait.times));
+        let has_flush = history
+            .flushes
+            .iter()
+            .any(|flush| flush.sent < *wait.times.end());
+        if !has_restart && !has_flush && *wait.times.end() - *wait.times.start() < MAX_SEARCH {
+            let (job, confirmed, possible) = (wait.job, wait.confirmed, wait.possible);
+            return Err(Rule::WaitIsTrue.broken(format!(
+                "at {:.3?}, WAIT has counted {confirmed} replicas with job {job}, but at most {possible} had it",
+                wait.times.start()
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// After restarts, two servers may each have been told to copy the other.
 fn check_redirects(history: &History) -> Result<(), Violation> {
     for three in history.redirects.windows(3) {
         let (there, back, again) = (three[0], three[1], three[2]);
         let (one, other, time) = (there.from, there.to, there.time);
         let is_bounce = [back.from, back.to, again.from, again.to] == [other, one, one, other]
-            && again.time - time < BOUNCE;
+            && again.time - time < BOUNCE
+            && !history
+                .switches
+                .iter()
+                .any(|switch| (time..again.time).contains(switch));
         let mut earlier = history
             .disturbances
             .iter()
-            .filter(|it| it.touches(&(Time::ZERO..=time)));
-        if is_bounce && !earlier.any(|it| it.trouble.is_restart()) {
+            .filter(|one| one.touches(&(Time::ZERO..=time)));
+        if is_bounce && !earlier.any(|one| one.trouble.is_restart()) {
             let evidence =
                 format!("at {time:.3?}, {one} and {other} redirect a client to each other");
             return Err(Rule::NoBouncing.broken(evidence));

@@ -52,6 +52,11 @@ const FOR_SENTINELS: &[&str] = &[
     "SENTINEL MASTER GROUP; SENTINEL REPLICAS GROUP; SENTINEL SENTINELS GROUP",
     "SENTINEL CKQUORUM GROUP; SENTINEL INFO-CACHE; SENTINEL PENDING-SCRIPTS",
     "SENTINEL SET GROUP parallel-syncs 2; SENTINEL CONFIG GET *; SENTINEL FLUSHCONFIG",
+    // A second group, whose primary does not exist, shares the epochs and the file with the first.
+    "SENTINEL MONITOR spare 10.0.0.9 6379 2; SENTINEL SET spare down-after-milliseconds 500 failover-timeout 2000 quorum 2",
+    "SENTINEL SET spare auth-user nodes auth-pass secret rename-command CONFIG SETTINGS; SENTINEL RESET spare",
+    "SENTINEL GET-MASTER-ADDR-BY-NAME spare; SENTINEL FAILOVER spare; SENTINEL REMOVE spare",
+    "SENTINEL CONFIG SET announce-port 26379 loglevel notice; SENTINEL DEBUG; SENTINEL HELP",
 ];
 
 pub(crate) fn stand_by(shared: &Shared) {

@@ -1,4 +1,4 @@
-//! A publisher of numbered messages, and their subscriber. Each tries the servers in turn.
+//! A publisher of numbered messages, which tries the servers in turn, and a subscriber for each server.
 
 use std::convert::Infallible;
 use std::io;
@@ -15,7 +15,7 @@ use crate::simulation::groups::plan::Layout;
 const PAUSE: Duration = Duration::from_millis(200);
 /// The publisher's longest wait for a reply.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// The subscriber goes to another server after this silence.
+/// A subscriber connects again after this silence.
 const MAX_SILENCE: Duration = Duration::from_secs(20);
 /// In a cluster, the channel has the slot of the first queue.
 const CHANNEL: &str = "{b}news";
@@ -47,8 +47,8 @@ pub(crate) fn publish(shared: &Shared) {
     }
 }
 
-pub(crate) fn subscribe(shared: &Shared) {
-    for server in (0..shared.plan.servers.len()).rev().cycle() {
+pub(crate) fn subscribe(shared: &Shared, server: usize) -> ! {
+    loop {
         sleep(PAUSE);
         let Err(_) = listen(shared, server);
     }
@@ -64,12 +64,12 @@ fn listen(shared: &Shared, server: usize) -> io::Result<Infallible> {
         server,
         messages: Vec::new(),
     };
+    let index = shared.history.borrow().subscriptions.len();
     shared.history.borrow_mut().subscriptions.push(subscription);
     loop {
         // Anything else is an error, or the end of the subscription because its slot has moved.
         let message = message_in(&connection.reply()?).ok_or(io::ErrorKind::ConnectionAborted)?;
-        let mut history = shared.history.borrow_mut();
-        let subscription = history.subscriptions.last_mut().expect("it was added");
+        let subscription = &mut shared.history.borrow_mut().subscriptions[index];
         subscription.messages.push((now(), message));
     }
 }

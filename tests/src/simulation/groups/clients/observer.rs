@@ -34,11 +34,12 @@ fn observe_one_process(shared: &Shared, server: usize) -> io::Result<Infallible>
     }
     let queues = shared.plan.queues().iter();
     let reads = Vec::from_iter(queues.map(|queue| format!("LRANGE {} 0 -1", queue.key)));
-    let mut commands = vec!["ROLE"];
+    let mut commands = vec!["PING", "ROLE"];
     commands.extend(reads.iter().map(String::as_str).chain(["ROLE"]));
     loop {
         let time = now();
         connection.send(&commands)?;
+        let is_loading = is_error(&connection.reply()?, "LOADING");
         let primary = primary_in(&connection.reply()?)?;
         let replies = reads.iter().map(|_| connection.reply());
         let replies = replies.collect::<io::Result<Vec<_>>>()?;
@@ -48,8 +49,20 @@ fn observe_one_process(shared: &Shared, server: usize) -> io::Result<Infallible>
             .has_http_port
             .then(|| is_ready(shared, server))
             .transpose()?;
+        let digest = shared
+            .wants_digests
+            .get()
+            .then(|| connection.ask("DEBUG DIGEST"))
+            .transpose()?;
         if current_life() != life {
             return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        let mut queues = Vec::from_iter(replies.iter().map(jobs_in));
+        // While keys move, a replica takes a key that has left for an empty list.
+        for reshard in &shared.history.borrow().reshards {
+            if primary.is_some() && reshard.times.contains(&time) {
+                queues[reshard.queue] = None;
+            }
         }
         // A primary that asks its Sentinels for its role begins as a replica of its own address.
         if has_kept_role && primary != Some(shared.host(server)) {
@@ -57,9 +70,14 @@ fn observe_one_process(shared: &Shared, server: usize) -> io::Result<Infallible>
                 time,
                 life,
                 primary,
-                queues: replies.iter().map(jobs_in).collect(),
-                is_elsewhere: replies.iter().map(is_redirection).collect(),
+                queues,
+                is_elsewhere: replies
+                    .iter()
+                    .map(|reply| is_error(reply, "MOVED"))
+                    .collect(),
+                is_loading,
                 is_ready,
+                digest: digest.map(|digest| digest.text().to_owned()),
             });
         }
         sleep(PAUSE);
@@ -84,8 +102,8 @@ fn jobs_in(reply: &Reply) -> Option<Vec<Job>> {
     Some(items.iter().map(job).collect())
 }
 
-fn is_redirection(reply: &Reply) -> bool {
-    matches!(reply, Reply::Error(error) if error.starts_with("MOVED"))
+fn is_error(reply: &Reply, code: &str) -> bool {
+    matches!(reply, Reply::Error(error) if error.starts_with(code))
 }
 
 fn is_ready(shared: &Shared, server: usize) -> io::Result<bool> {

@@ -5,9 +5,10 @@ use std::time::Duration;
 use runtime::thread::sleep;
 
 use super::connection::{Reply, ask_once, outcome_of};
+use super::reshard::reshard;
 use super::{Shared, now};
 use crate::simulation::groups::events::Order;
-use crate::simulation::groups::history::{Flush, Outcome};
+use crate::simulation::groups::history::{Disturbance, Flush, Outcome, Trouble};
 use crate::simulation::groups::plan::{GROUP, Layout, PORT, Persistence};
 use crate::simulation::groups::story;
 
@@ -31,7 +32,22 @@ pub(crate) fn command(shared: &Shared, node: usize, command: &str) -> Outcome {
 
 pub(crate) fn carry_out(shared: &Shared, node: usize, order: Order) {
     let send = |text: &str| _ = command(shared, node, text);
+    if matches!(
+        order,
+        Order::Failover | Order::AbortedFailover(_) | Order::SentinelFailover
+    ) {
+        shared.history.borrow_mut().switches.push(now());
+    }
+    if matches!(order, Order::ForcedFailover(_) | Order::SentinelReset) {
+        shared.history.borrow_mut().disturbances.push(Disturbance {
+            node,
+            trouble: Trouble::Emergency,
+            from: now(),
+            until: now(),
+        });
+    }
     match order {
+        Order::Reshard(queue, pause) => reshard(shared, queue, node, pause),
         Order::Failover => send("FAILOVER TIMEOUT 5000"),
         Order::AbortedFailover(wait) => {
             send("FAILOVER TIMEOUT 5000");
@@ -40,6 +56,8 @@ pub(crate) fn carry_out(shared: &Shared, node: usize, order: Order) {
         }
         Order::SentinelFailover => send(&format!("SENTINEL FAILOVER {GROUP}")),
         Order::ClusterFailover => send("CLUSTER FAILOVER"),
+        Order::ForcedFailover(option) => send(&format!("CLUSTER FAILOVER {option}")),
+        Order::SentinelReset => send(&format!("SENTINEL RESET {GROUP}")),
         Order::Save => send("BGSAVE"),
         Order::Rewrite => send("BGREWRITEAOF"),
         Order::SetAof(is_on) => {
@@ -51,14 +69,24 @@ pub(crate) fn carry_out(shared: &Shared, node: usize, order: Order) {
                 ));
             }
         }
-        Order::Flush => {
+        Order::Flush | Order::DeleteQueue => {
             let index = shared.history.borrow().flushes.len();
             let flush = Flush {
+                is_saved: order == Order::Flush,
                 sent: now(),
                 outcome: Outcome::InDoubt,
             };
             shared.history.borrow_mut().flushes.push(flush);
-            let outcome = command(shared, node, "FLUSHALL");
+            let deletion = format!("DEL {}", shared.plan.queues()[0].key);
+            let outcome = command(
+                shared,
+                node,
+                if flush.is_saved {
+                    "FLUSHALL"
+                } else {
+                    &deletion
+                },
+            );
             shared.history.borrow_mut().flushes[index].outcome = outcome;
         }
         Order::FollowPrimary => {
@@ -76,19 +104,26 @@ pub(crate) fn carry_out(shared: &Shared, node: usize, order: Order) {
                 send(&format!("REPLICAOF {} {PORT}", shared.host(primary)));
             }
         }
-        Order::MoveQueue(queue) => {
-            let owner = shared.history.borrow().primary_of(queue);
-            let id = ask_once(shared.address(node), "CLUSTER MYID");
-            if let (Some(owner), Ok(Reply::Text(id))) = (owner, id) {
-                let slot = shared.plan.queues()[queue].slot;
-                command(
-                    shared,
-                    owner,
-                    &format!("CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {id}"),
-                );
+        Order::MoveQueue(queue) => drop(move_queue(shared, queue, node)),
+        Order::CancelledMove(queue, wait) => {
+            if let Some(owner) = move_queue(shared, queue, node) {
+                sleep(wait);
+                command(shared, owner, "CLUSTER CANCELSLOTMIGRATIONS");
             }
         }
     }
+}
+
+/// Begins an atomic move of a queue's slot to `target`. Returns the node that was asked for it.
+fn move_queue(shared: &Shared, queue: usize, target: usize) -> Option<usize> {
+    let owner = shared.history.borrow().primary_of(queue)?;
+    let Ok(Reply::Text(id)) = ask_once(shared.address(target), "CLUSTER MYID") else {
+        return None;
+    };
+    let slot = shared.plan.queues()[queue].slot;
+    let text = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {id}");
+    command(shared, owner, &text);
+    Some(owner)
 }
 
 /// Makes one server of a pair or a chain the primary, and the others its replicas.
@@ -132,10 +167,16 @@ pub(crate) fn form(shared: &Shared) {
                 &is_text,
             );
         }
+        let id_of = |node| ask_until(node, "CLUSTER MYID", &is_text).text().to_owned();
+        let ids = Vec::from_iter((0..plan.nodes()).map(id_of));
         for (node, primary) in &replicas {
-            let id = ask_until(*primary, "CLUSTER MYID", &is_text);
-            ask_until(*node, &format!("CLUSTER REPLICATE {}", id.text()), &is_text);
+            ask_until(
+                *node,
+                &format!("CLUSTER REPLICATE {}", ids[*primary]),
+                &is_text,
+            );
         }
+        shared.first_ids.replace(ids);
         for node in 0..plan.nodes() {
             ask_until(node, "CLUSTER NODES", &|nodes| {
                 nodes.text().matches("slave").count() == replicas.len()

@@ -11,7 +11,7 @@ use runtime::thread::sleep;
 use super::connection::{Connection, Reply, ask_once, outcome_of};
 use super::{Shared, now};
 use crate::simulation::groups::events::Traffic;
-use crate::simulation::groups::history::{Change, Job, Outcome, Redirect, Write};
+use crate::simulation::groups::history::{Change, Job, Outcome, Redirect, Wait, Write};
 use crate::simulation::groups::plan::{GROUP, PORT, Plan};
 
 /// Time between two commands.
@@ -24,7 +24,7 @@ const KEPT_JOBS: usize = 8;
 /// The way in which a worker finds its server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Discovery {
-    /// It tries the servers in turn, follows MOVED, and stays with a server as long as that takes its writes.
+    /// It tries the servers in turn, follows MOVED and ASK, and stays with a server as long as that takes its writes.
     Trying,
     /// As `Trying`, but it has asked for REDIRECT, and follows that.
     Redirects,
@@ -59,8 +59,10 @@ struct Worker<'a> {
     attempts: u32,
     /// The server of the latest connection.
     server: IpAddr,
-    /// The server that MOVED or REDIRECT has named.
+    /// The server that MOVED, ASK or REDIRECT has named.
     redirection: Option<SocketAddr>,
+    /// True if the redirection was an ASK.
+    is_asking: bool,
 }
 
 /// Runs the worker with this index in [`workers`], for ever.
@@ -74,6 +76,7 @@ pub(crate) fn work(shared: &Shared, index: usize) -> ! {
         attempts: 0,
         server: Ipv4Addr::UNSPECIFIED.into(),
         redirection: None,
+        is_asking: false,
     };
     let mut jobs = VecDeque::new();
     let mut next = Job {
@@ -120,13 +123,23 @@ impl Worker<'_> {
             sent: now(),
             outcome: Outcome::InDoubt,
             connection: Some(self.attempts).filter(|_| self.discovery != Discovery::PlainPort),
-            is_flush: false,
+            is_saved: false,
         });
         let reply = connection.ask(&command);
         let outcome = outcome_of(&reply);
         self.shared.history.borrow_mut().writes[index].outcome = outcome;
+        if self.queue == 0 && outcome.time().is_some() {
+            self.shared.first_queue_writes.update(|count| count + 1);
+        }
         match reply {
-            Ok(Reply::Number(_)) => self.connection = Some(connection),
+            Ok(Reply::Number(_)) => {
+                let waits = self.shared.plan.uses_wait
+                    && self.discovery == Discovery::Trying
+                    && change == Change::Add;
+                if !waits || self.wait_for_replicas(&mut connection, job).is_ok() {
+                    self.connection = Some(connection);
+                }
+            }
             Ok(Reply::Error(error)) => self.note_redirection(&error),
             Ok(other) => panic!("the reply to {command} is {other:?}"),
             Err(_) => {}
@@ -134,10 +147,35 @@ impl Worker<'_> {
         outcome != Outcome::Refused
     }
 
+    /// Sends WAIT, and then counts the other servers that may have the new job.
+    fn wait_for_replicas(&self, connection: &mut Connection, job: Job) -> io::Result<()> {
+        let (plan, sent) = (&self.shared.plan, now());
+        let wanted = 1 + job.number % 2;
+        let Reply::Number(confirmed) = connection.ask(&format!("WAIT {wanted} 100"))? else {
+            return Ok(());
+        };
+        let search = format!("LPOS {} {job}", plan.queues()[self.queue].key);
+        let others = (0..plan.servers.len()).map(|server| self.shared.address(server));
+        let possible = others
+            .filter(|address| address.ip() != self.server && confirmed > 0)
+            .filter(|address| !matches!(ask_once(*address, &search), Ok(Reply::Null)))
+            .count();
+        self.shared.history.borrow_mut().waits.push(Wait {
+            job,
+            times: sent..=now(),
+            confirmed: confirmed as usize,
+            possible,
+        });
+        Ok(())
+    }
+
     fn note_redirection(&mut self, error: &str) {
         let address_of = |text: &str| Some(resolve(text.rsplit_once(':')?.0, PORT).ok()?[0]);
         match Vec::from_iter(error.split(' '))[..] {
-            ["MOVED", _, address] => self.redirection = address_of(address),
+            [kind @ ("MOVED" | "ASK"), _, address] => {
+                self.redirection = address_of(address);
+                self.is_asking = kind == "ASK";
+            }
             ["REDIRECT", address] => {
                 self.redirection = address_of(address);
                 let redirect = self.redirection.map(|to| Redirect {
@@ -173,6 +211,9 @@ impl Worker<'_> {
         };
         let mut connection = Connection::open(address, TIMEOUT)?;
         self.server = address.ip();
+        if std::mem::take(&mut self.is_asking) {
+            connection.ask("ASKING")?;
+        }
         if self.discovery == Discovery::Redirects {
             connection.ask("CLIENT CAPA redirect")?;
         }

@@ -8,7 +8,7 @@ use runtime::simulation::{Process, Route};
 
 use super::{CLIENTS, World};
 use crate::simulation::groups::clients::operator;
-use crate::simulation::groups::events::{Action, Direction, Event, Links, Peers, Target};
+use crate::simulation::groups::events::{Action, Direction, Event, Links, Order, Peers, Target};
 use crate::simulation::groups::history::{Disturbance, Trouble};
 use crate::simulation::groups::story;
 
@@ -25,6 +25,7 @@ impl World {
         let primary_of = |queue| history.primary_of(queue).unwrap_or(queue);
         match target {
             Target::Primary { queue } => primary_of(queue),
+            Target::Part(part) => self.cast[part],
             Target::Sentinel(number) => plan.servers.len() + number,
             Target::LastInLog => {
                 let name = story::last_in_log();
@@ -70,7 +71,12 @@ impl World {
             Action::ChangeLinks(links, route, length) => {
                 self.change_links(node, links, route, length)
             }
+            Action::Cast => self.cast.sort_by_key(|server| *server != node),
+            Action::Start => self.hasten_return(node),
             _ if self.absences.contains_key(&node) => {}
+            // These need a server.
+            Action::SlowCommand(_) | Action::Order(Order::Save | Order::Rewrite)
+                if node >= self.shared.plan.servers.len() => {}
             Action::Stop(way, comeback) => self.stop(node, way, comeback),
             Action::Order(order) => {
                 drop(self.start_client(move |shared| operator::carry_out(shared, node, order)))

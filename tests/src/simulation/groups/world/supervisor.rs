@@ -5,10 +5,11 @@ use std::time::Duration;
 use runtime::simulation::{Process, ProcessState};
 
 use super::{World, node_address};
-use crate::simulation::groups::clients::operator;
+use crate::simulation::groups::clients::{operator, replacement};
 use crate::simulation::groups::events::{Return, Stop, Volume};
 use crate::simulation::groups::history::{Forgotten, Life, Time, Trouble};
-use crate::simulation::groups::plan::{PORT, Persistence};
+use crate::simulation::groups::plan::{Layout, PORT, Persistence};
+use crate::simulation::groups::story;
 use crate::simulation::groups::violation::{Rule, Violation};
 
 /// A supervisor kills a process that has not stopped this long after it was told to.
@@ -47,6 +48,13 @@ impl World {
             }
         }
         self.begin_absence(node, way, comeback);
+    }
+
+    /// Lets a stopped node start as soon as its process has ended.
+    pub(super) fn hasten_return(&mut self, node: usize) {
+        if let Some(absence) = self.absences.get_mut(&node) {
+            absence.comeback.after = Some(Duration::ZERO);
+        }
     }
 
     fn begin_absence(&mut self, node: usize, way: Stop, comeback: Return) {
@@ -94,7 +102,8 @@ impl World {
         let end = format!("has ended by itself: {:?}", process.state());
         // A server refuses a damaged AOF. Its operator then gives up the volume.
         let is_damaged = std::mem::take(&mut self.nodes[node].may_be_torn)
-            && process.state() == ProcessState::Exited(1);
+            && process.state() == ProcessState::Exited(1)
+            && story::last_line_of(&self.shared.plan.name(node)).contains("append only file");
         if !is_damaged && !self.had_full_disk(node) {
             return Err(Rule::NoCrash.broken(format!("{} {end}", self.shared.plan.name(node))));
         }
@@ -144,7 +153,7 @@ impl World {
         };
         let mut history = self.shared.history.borrow_mut();
         history.disturbances[disturbance].until = self.now();
-        if is_clean && forgotten == Forgotten::Nothing {
+        if is_clean && forgotten == Forgotten::Nothing && comeback.volume != Volume::New {
             history.disturbances[disturbance].trouble = Trouble::CleanRestart;
         }
         drop(history);
@@ -160,6 +169,10 @@ impl World {
             format_args!("starts at {address} with its volume {volume:?}"),
         );
         self.start(node, forgotten);
+        if volume == Volume::New && self.shared.plan.layout == Layout::Cluster {
+            self.shared.history.borrow_mut().replaced.push(node);
+            self.start_client(move |shared| replacement::add_in_place_of_lost_node(shared, node));
+        }
     }
 
     pub(super) fn start(&mut self, node: usize, forgotten: Forgotten) {
