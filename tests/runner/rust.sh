@@ -73,7 +73,7 @@ rust_tests() {
 
 rust_tests_outside_shifts() {
     # shellcheck disable=SC2046 # one word per option
-    rust_tests --tests -- $(SHIFT=all slow_rust_tests printf ' --skip %s')
+    rust_tests --tests -- --skip groups::seeds:: $(SHIFT=all slow_rust_tests printf ' --skip %s')
 }
 
 # slow_rust_step PART OF A NAME..
@@ -98,6 +98,15 @@ build_tests() {
 # test_program NAME: prints its path, if `build_tests` has built it.
 test_program() {
     grep -soP -m 1 "\"executable\":\"\K[^\"]*/deps/$1-[^\"]*" "$logs/test_programs"
+}
+
+# Several packages have a test program with this name.
+simulation_program() {
+    grep -F '/tests/tests/simulation/main.rs' "$logs/test_programs" | grep -oP '"executable":"\K[^"]*' | tail -n 1
+}
+
+group_simulation() {
+    timeout 4000 "$(simulation_program)" groups::seeds::
 }
 
 need_test_program() {
@@ -174,6 +183,7 @@ many_seeds_steps() {
         --skip=whole_server:: --skip=groups:: "${slow[@]/#/--skip=}" "${slowest[@]/#/--skip=}"
     step "slow simulations" env SIM_SEEDS=$((seeds / 5)) "${run[@]}" --test protocols -- --include-ignored "${slow[@]}"
     step "simulations of the cluster bus" env SIM_SEEDS=$((seeds / 20)) "${run[@]}" --test protocols -- --include-ignored "${slowest[@]}"
+    step "simulation of groups and clusters" env SIM_SEEDS=$((seeds / 4)) "${run[@]}" --test simulation groups::seeds::new -- --ignored
     # The threads of a simulated server that was killed keep their stacks, so one process would run out of memory mappings.
     for ((first = 0; first < seeds; first += batch)); do
         step "simulation of the whole server, from its seed $first" env SIM_SEEDS=$batch SIM_FIRST=$((SIM_FIRST + first)) \
@@ -211,30 +221,47 @@ miri_tests() {
         cargo +nightly miri test -p darter-data --lib --target-dir "$CARGO_TARGET_DIR/miri" -- "$@"
 }
 
-# coverage [PATH]..: prints the lines of the product that the simulation of the whole server reaches, by file. The lines themselves
-# are in target/coverage/lines.txt.
+# coverage whole_server|groups [PATH]..: prints the lines of the product that a simulation reaches, by file. The lines themselves are
+# in target/coverage/lines.txt.
 coverage() {
-    local folder=$CARGO_TARGET_DIR/coverage version profdata program test status=0 runs=()
+    local folder=$CARGO_TARGET_DIR/coverage version profdata program paths path status=0
+    [[ ${1:-} = @(whole_server|groups) ]] || { echo "name a simulation: whole_server or groups"; return 2; }
     version=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
     profdata=$(command -v "llvm-profdata-$version" || from_conda llvm-tools "$version" llvm-profdata) ||
         skip "no llvm-profdata-$version, and none from micromamba"
     rm -rf "$folder" && mkdir -p "$folder" || return
-    export LLVM_PROFILE_FILE=$folder/build/%p.profraw
-    RUSTC_WORKSPACE_WRAPPER=$PWD/tests/runner/instrumented build_tests --test simulation || return
-    program=$(grep -F '/tests/tests/simulation/main.rs' "$logs/test_programs" | grep -oP '"executable":"\K[^"]*' | tail -n 1)
+    export LLVM_PROFILE_FILE=$folder/build/%p.profraw RUSTC_WORKSPACE_WRAPPER=$PWD/tests/runner/instrumented
+    "profile_$1" || status=1
+    [ $# = 1 ] || paths=("${@:2}")
+    "$profdata" merge -sparse "$folder"/*.profraw -o "$folder/all.profdata" || return
+    local cov=("${profdata/llvm-profdata/llvm-cov}") data=("$program" -instr-profile "$folder/all.profdata")
+    "${cov[@]}" show "${data[@]}" --show-instantiations=false "${paths[@]}" >"$folder/lines.txt" || return
+    for path in "${paths[@]}"; do
+        printf '\n%-50s %6s %6s %8s\n' "$path" lines missed reached
+        "${cov[@]}" report "${data[@]}" "$path" | awk '$10 ~ /%$/ { printf "  %-48s %6s %6s %8s\n", $1, $8, $9, $10 }'
+    done
+    return "$status"
+}
+
+# These two write their profiles into the `folder` of `coverage`, and set its `program` and its usual `paths`.
+profile_whole_server() {
+    local test runs=() status=0
+    paths=(engine/src/order server/src/sessions server/src/pubsub)
+    build_tests --test simulation && program=$(simulation_program) || return
     # Threads of one process would lose each other's counts. The other tests of the module repeat seeds, or break rules on purpose.
     for test in features_keep clients_of only_abort; do
         LLVM_PROFILE_FILE=$folder/$test.profraw SIM_THREADS=1 "$program" "whole_server::$test" &
         runs+=($!)
     done
     for test in "${runs[@]}"; do wait "$test" || status=1; done
-    [ $# != 0 ] || set -- engine/src/order server/src/sessions server/src/pubsub
-    "$profdata" merge -sparse "$folder"/*.profraw -o "$folder/all.profdata" || return
-    local cov=("${profdata/llvm-profdata/llvm-cov}") data=("$program" -instr-profile "$folder/all.profdata")
-    "${cov[@]}" show "${data[@]}" --show-instantiations=false "$@" >"$folder/lines.txt" || return
-    for test; do
-        printf '\n%-50s %6s %6s %8s\n' "$test" lines missed reached
-        "${cov[@]}" report "${data[@]}" "$test" | awk '$10 ~ /%$/ { printf "  %-48s %6s %6s %8s\n", $1, $8, $9, $10 }'
-    done
     return "$status"
+}
+
+profile_groups() {
+    paths=(replication cluster/src/machine cluster/sentinel server/src/replication server/src/cluster)
+    program=$CARGO_TARGET_DIR/quick/simulate_groups
+    cargo build --workspace --profile quick --bin simulate_groups || return
+    # Seeds that break a rule count, too.
+    LLVM_PROFILE_FILE=$folder/%2m.profraw "$program" "0..${SIM_SEEDS:-1000}" | grep -c ' ok '
+    [ "${PIPESTATUS[0]}" -le 1 ]
 }
