@@ -1,4 +1,4 @@
-//! The simulated network of the simulations of replication, members, Sentinels and clusters.
+//! The simulated network of the simulations of members, Sentinels and clusters.
 //!
 //! ```text
 //!   host ── socket 2n ═══ connection n ═══ socket 2n + 1 ── host
@@ -53,17 +53,6 @@ impl SocketId {
     }
 }
 
-/// State of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wire {
-    /// Messages arrive.
-    Whole,
-    /// Messages are lost, and both ends are notified.
-    Reset,
-    /// Messages are lost without notice.
-    Dead,
-}
-
 /// One end of a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Socket<M> {
@@ -72,7 +61,6 @@ pub(crate) struct Socket<M> {
     /// Messages for this end that its host has not read.
     pub(crate) incoming: VecDeque<M>,
     last_arrival: i64,
-    wire: Wire,
 }
 
 /// Connections that carry messages of type `M` between numbered hosts.
@@ -102,7 +90,6 @@ impl<M> Network<M> {
             is_open: true,
             incoming: VecDeque::new(),
             last_arrival: 0,
-            wire: Wire::Whole,
         }));
         self.conns.push(conn);
         conn
@@ -129,12 +116,12 @@ impl<M> Network<M> {
         all.filter(|socket| self[*socket].host == host).collect()
     }
 
-    /// Sends messages to the other end. They are lost if this end is closed or the connection is broken.
+    /// Sends messages to the other end. They are lost if this end is closed.
     pub(crate) fn send<T>(&mut self, from: SocketId, messages: impl IntoIterator<Item = T>)
     where
         VecDeque<M>: Extend<T>,
     {
-        if self[from].is_open && self[from].wire == Wire::Whole {
+        if self[from].is_open {
             self[from.peer()].incoming.extend(messages);
         }
     }
@@ -162,12 +149,7 @@ impl<M> Network<M> {
 
     /// True if this end has read everything, and must be notified that the connection has ended.
     pub(crate) fn is_hung_up(&self, at: SocketId) -> bool {
-        let has_ended = match self[at].wire {
-            Wire::Whole => !self[at.peer()].is_open,
-            Wire::Reset => true,
-            Wire::Dead => false,
-        };
-        self[at].is_open && self[at].incoming.is_empty() && has_ended
+        self[at].is_open && self[at].incoming.is_empty() && !self[at.peer()].is_open
     }
 
     /// Closes one end. Messages that it has sent still arrive; those for it are lost. Closing both ends removes the connection.
@@ -178,14 +160,6 @@ impl<M> Network<M> {
             && let Ok(index) = self.conns.binary_search(&at.conn())
         {
             self.conns.remove(index);
-        }
-    }
-
-    /// Breaks a connection. All messages in transit are lost.
-    pub(crate) fn sever(&mut self, conn: ConnId, is_noticed: bool) {
-        for end in conn.ends() {
-            self[end].incoming.clear();
-            self[end].wire = if is_noticed { Wire::Reset } else { Wire::Dead };
         }
     }
 

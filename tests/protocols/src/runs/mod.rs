@@ -5,5 +5,4 @@ mod cluster;
 mod forwarding;
 mod members;
 mod moves;
-mod replication;
 mod sentinel;
