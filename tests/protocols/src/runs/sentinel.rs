@@ -11,7 +11,7 @@
 use std::ops::Range;
 
 use crate::seeds::{self, number};
-use crate::sentinel::{Failure, Fault, Figures, GUARDED_SEEDS, log, run, shortest};
+use crate::sentinel::{Failure, Fault, Figures, log, run, shortest};
 
 /// Default number of seeds.
 const SEEDS: u64 = 1000;
@@ -69,22 +69,12 @@ fn rare_histories_stay_correct() {
 }
 
 #[test]
-fn no_empty_stale_or_foreign_server_replaces_the_data() {
-    for seed in (0..100).map(|number| number * GUARDED_SEEDS) {
-        if let Err(failure) = run(seed, Fault::None) {
-            panic!("SIM_SEED={seed}: {failure}");
-        }
-    }
-}
-
-#[test]
 fn every_injected_fault_is_detected() {
     let known = [
         (Fault::SavedEarly, 1999),
         (Fault::OffsetMisreported, 183),
         (Fault::SwitchedEarly, 3479),
         (Fault::AcknowledgedEarly, 288),
-        (Fault::StrangerCopied, 490),
     ];
     seeds::detect_all(&Fault::NOTICEABLE, &known, ENOUGH, |seeds, fault| {
         search(seeds, fault).0

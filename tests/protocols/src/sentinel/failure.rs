@@ -21,9 +21,6 @@ pub enum Rule {
     File,
     /// A write that was acknowledged by enough replicas is never lost.
     Acknowledged,
-    /// If servers know their Sentinels, neither an empty or stale server nor a stranger replaces the data of a group, and a
-    /// stranger keeps its own.
-    Data,
     /// A Sentinel sends only commands that servers know, replies to each command once, and publishes an event only when its
     /// replies contain the new state.
     Protocol,

@@ -36,19 +36,13 @@ pub enum Fault {
     PublishedTwice,
     /// A crash while a file is written leaves a part of it.
     FileCut,
-    /// Servers reply to writes before enough replicas have them.
+    /// Servers reply to WAIT before enough replicas have the write.
     AcknowledgedEarly,
-    /// A primary that has restarted without its data serves its replicas at once.
-    RestartTrusted,
-    /// Replicas copy a stranger.
-    StrangerCopied,
-    /// A stranger reports the group as its own.
-    StrangerClaimsGroup,
 }
 
 impl Fault {
     /// Faults that the checks must detect.
-    pub const NOTICEABLE: [Fault; 18] = [
+    pub const NOTICEABLE: [Fault; 15] = [
         Fault::SavedEarly,
         Fault::OldFile,
         Fault::VotedTwice,
@@ -64,16 +58,12 @@ impl Fault {
         Fault::PublishedTwice,
         Fault::FileCut,
         Fault::AcknowledgedEarly,
-        Fault::RestartTrusted,
-        Fault::StrangerCopied,
-        Fault::StrangerClaimsGroup,
     ];
 
     /// False if runs with these settings don't check the rule of this fault, so that a search can skip them.
     pub(super) fn can_show(self, settings: &Settings) -> bool {
         match self.rule() {
             Some(Rule::PlannedSwitch) => settings.is_peaceful && settings.is_ours_only(),
-            Some(Rule::Data) => settings.is_guarded,
             _ => true,
         }
     }
@@ -92,9 +82,6 @@ impl Fault {
             Fault::HellosLost | Fault::RepairLost | Fault::PublishedTwice => Some(Rule::Rest),
             Fault::FileCut => Some(Rule::File),
             Fault::AcknowledgedEarly => Some(Rule::Acknowledged),
-            Fault::RestartTrusted | Fault::StrangerCopied | Fault::StrangerClaimsGroup => {
-                Some(Rule::Data)
-            }
         }
     }
 }

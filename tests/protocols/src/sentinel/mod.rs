@@ -1,5 +1,5 @@
-//! Simulation of Sentinels with the state machine of the crate `cluster`: one or two groups of servers, several Sentinels, some
-//! of them models of Redis's, and clients that write.
+//! Simulation of our Sentinels and Redis's Sentinels around one or two groups of Redis's servers, with clients that write. Our
+//! Sentinels run the state machine of the crate `sentinel_protocol`. Redis's Sentinels and servers are models.
 //!
 //! ```text
 //!   plan ──disturbances──> world ──events──> Sentinels, servers, clients ──messages──> network
@@ -39,9 +39,6 @@ use plan::Disturbance;
 use settings::Settings;
 use trace::Trace;
 use world::World;
-
-/// Multiples of this seed have servers that return without their data, and strangers at their addresses.
-pub const GUARDED_SEEDS: u64 = 10;
 
 /// Statistics of a run without a failure.
 #[derive(Clone, Copy, Debug, Default)]
@@ -94,10 +91,6 @@ impl Figures {
 fn draw(seed: u64) -> (Settings, Vec<Disturbance>) {
     let mut dice = Random::new(seed ^ 0x5e47_14e1_0000);
     let settings = Settings::draw(&mut dice);
-    if seed.is_multiple_of(GUARDED_SEEDS) {
-        let plan = plan::draw_threats(&settings, &mut dice);
-        return (settings.guarded(), plan);
-    }
     let plan = plan::draw(&settings, &mut dice);
     (settings, plan)
 }

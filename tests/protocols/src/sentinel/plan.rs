@@ -19,9 +19,6 @@ const DISCOVERY: i64 = 10_000;
 /// Time for loading and connecting all servers in milliseconds.
 const CONNECTION: i64 = 8000;
 
-/// Time after a threat to the data in which a group becomes whole again, in milliseconds.
-const RECOVERY: i64 = 40_000;
-
 /// A server, chosen when the disturbance begins.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Who {
@@ -50,8 +47,6 @@ pub(super) enum Trouble {
         data: Data,
         moves: bool,
     },
-    /// A server ends, and a stranger has its address until it returns with its data.
-    Stranger(Who),
     PauseServer(Who),
     ChangeMood(Who, Mood),
     ChangePriority(Who, u32),
@@ -245,50 +240,6 @@ pub(super) fn draw(settings: &Settings, dice: &mut Random) -> Vec<Disturbance> {
         // Half of the disturbances follow the last one closely.
         let pause = if dice.below(2) == 0 { PAUSE } else { 300 };
         begins += dice.below(pause) as i64;
-    }
-    plan
-}
-
-/// Draws the disturbances of a guarded run, in which Redis would lose the data of a group.
-pub(super) fn draw_threats(settings: &Settings, dice: &mut Random) -> Vec<Disturbance> {
-    let mut begins = DISCOVERY + CONNECTION + dice.below(4000) as i64;
-    let mut plan = Vec::new();
-    for _ in 0..=dice.below(2) {
-        let primary = Who::Primary(dice.below(settings.groups as u64) as usize);
-        let crash = |who, data| Trouble::CrashServer {
-            who,
-            loses_host: false,
-            data,
-            moves: false,
-        };
-        let lasts = one_of(dice, &[300, 300, 2000, 20_000]);
-        let mut ends = begins + 1 + dice.below(lasts) as i64;
-        let kind = dice.below(5);
-        let trouble = match kind {
-            0 => crash(primary, Data::Older),
-            1 => crash(draw_who(settings, dice), Data::Empty),
-            2 => crash(primary, Data::Empty),
-            3 => {
-                ends += 15_000;
-                Trouble::Stranger(draw_who(settings, dice))
-            }
-            _ => {
-                // Its successor fails, too, and returns a moment after it.
-                ends = begins + 25_000;
-                plan.push(Disturbance {
-                    begins: ends - 5000,
-                    ends: ends + 1000 + dice.below(500) as i64,
-                    trouble: crash(primary, Data::Same),
-                });
-                crash(primary, Data::Same)
-            }
-        };
-        plan.push(Disturbance {
-            begins,
-            ends,
-            trouble,
-        });
-        begins = ends + RECOVERY;
     }
     plan
 }

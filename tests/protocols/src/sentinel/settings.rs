@@ -39,14 +39,12 @@ pub(super) struct Settings {
     pub(super) loading: u64,
     /// Longest usual time for writing a Sentinel's file.
     pub(super) saving: u64,
-    /// Number of replicas that must have a write before its client gets the reply.
-    pub(super) before_reply: usize,
+    /// Number of replicas that a client asks for with WAIT after each write. The model has one reply for both commands.
+    pub(super) awaited_replicas: usize,
     /// Time between two writes of a client.
     pub(super) writes_every: i64,
     /// All disturbances are planned switches.
     pub(super) is_peaceful: bool,
-    /// Servers know their Sentinels. All disturbances threaten the data of a group, and come one at a time.
-    pub(super) is_guarded: bool,
 }
 
 impl Settings {
@@ -87,21 +85,9 @@ impl Settings {
             hands_over: one_of(&[0, 1, 1, 1]) == 1 || is_peaceful,
             loading: one_of(&[1, 100, 3000]) as u64,
             saving: one_of(&[1, 10, 300]) as u64,
-            before_reply: one_of(&[0, 0, 0, 1]) as usize,
+            awaited_replicas: one_of(&[0, 0, 0, 1]) as usize,
             writes_every: one_of(&[100, 300, 1000]),
             is_peaceful,
-            is_guarded: false,
-        }
-    }
-
-    /// The same settings for a run with servers that know their Sentinels, and so start in their last role.
-    pub(super) fn guarded(self) -> Settings {
-        Settings {
-            sentinels: vec![Kind::Ours; self.sentinels.len()],
-            rewrites: true,
-            is_peaceful: false,
-            is_guarded: true,
-            ..self
         }
     }
 

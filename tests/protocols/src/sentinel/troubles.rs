@@ -27,21 +27,6 @@ impl World {
         }
     }
 
-    /// Before a primary of a guarded run ends: records the data that must survive. That is what all replicas have that could take
-    /// over, or else its own.
-    fn note_safe_data(&mut self, node: usize) {
-        let (primary, around) = (&self.servers[node], &self.around);
-        if !around.settings.is_guarded || !matches!(primary.role, Role::Primary(_)) {
-            return;
-        }
-        let linked = Some((around.address(node), true));
-        let replicas = self.servers.iter();
-        let replicas = replicas.filter(|it| it.followed() == linked && it.priority != 0);
-        let least = replicas.map(|it| it.position).min_by_key(|it| it.offset);
-        self.safe
-            .push((primary.group, least.unwrap_or(primary.position)));
-    }
-
     fn sentinel(&mut self, node: usize) -> &mut Sentinel {
         &mut self.sentinels[node - self.around.settings.first_sentinel()]
     }
@@ -60,15 +45,7 @@ impl World {
                     return;
                 }
                 self.around.figures.crashes += 1;
-                self.note_safe_data(target);
                 self.servers[target].crash(loses_host, &mut self.around);
-            }
-            Trouble::Stranger(who) => {
-                target = self.find(who);
-                self.note_safe_data(target);
-                self.around.rules.is_data_lost = true;
-                self.servers[target].crash(false, &mut self.around);
-                self.servers[target].start_stranger(&mut self.around);
             }
             Trouble::PauseServer(who) => {
                 target = self.find(who);
@@ -145,10 +122,6 @@ impl World {
         self.around.say(|| format!("end of {trouble:?}"));
         match trouble {
             Trouble::CrashServer { data, moves, .. } => self.restart_server(target, data, moves),
-            Trouble::Stranger(_) => {
-                self.servers[target].end_stranger(&mut self.around);
-                self.restart_server(target, Data::Same, false);
-            }
             Trouble::ChangeMood(..) => self.servers[target].mood = Mood::Normal,
             Trouble::ChangePriority(..) => {
                 self.servers[target].priority = self.around.settings.priority(target);

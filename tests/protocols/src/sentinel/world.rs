@@ -8,7 +8,6 @@ use super::client::Client;
 use super::event::Event;
 use super::failure::{Failure, Rule};
 use super::fault::Fault;
-use super::histories::HistoryPosition;
 use super::ids::Id;
 use super::message::Message;
 use super::ours::Ours;
@@ -48,8 +47,6 @@ pub(super) struct World {
     pub(super) active: Vec<Option<usize>>,
     /// Servers that have moved, which Sentinels know only if the primary lists them.
     pub(super) hidden: Vec<bool>,
-    /// Groups, and data that they must still have at the end.
-    pub(super) safe: Vec<(usize, HistoryPosition)>,
     rests_at: i64,
     agreed: usize,
 }
@@ -97,7 +94,6 @@ impl World {
             sentinels,
             clients: clients.collect(),
             around,
-            safe: Vec::new(),
             agreed: 0,
         }
     }
@@ -355,7 +351,7 @@ impl World {
     fn check_writes(&mut self) {
         let settings = &self.around.settings;
         let is_switched_only = settings.is_peaceful && settings.is_ours_only();
-        let is_on_all = settings.before_reply + 1 == settings.servers;
+        let is_on_all = settings.awaited_replicas + 1 == settings.servers;
         for group in 0..settings.groups {
             let mut servers = self.servers.iter();
             let is_primary =
@@ -363,13 +359,6 @@ impl World {
             let Some(position) = servers.find(is_primary).map(|server| server.position) else {
                 continue;
             };
-            for (_, safe) in self.safe.iter().filter(|(of, _)| *of == group) {
-                if !self.around.histories.has(position, *safe) {
-                    let what =
-                        format_args!("the primary has {position:?}, but the group had {safe:?}");
-                    self.around.fail(Rule::Data, what);
-                }
-            }
             let Some(lost) = self.around.lost_write(group, position) else {
                 continue;
             };

@@ -2,8 +2,6 @@
 
 use std::rc::Rc;
 
-use replication::restart::Standing;
-
 use super::{Mood, Role, Server, Transaction};
 use crate::network::SocketId;
 use crate::sentinel::around::Around;
@@ -12,7 +10,6 @@ use crate::sentinel::message::{Answer, Message, Request};
 
 pub(super) const READONLY: &str = "READONLY You can't write against a read only replica.";
 const LOADING: &str = "LOADING server is loading the dataset in memory";
-const OUTDATED: &str = "OUTDATED A replica has data that this primary lacks.";
 const BUSY: &str = "BUSY server is busy running a script.";
 const NOAUTH: &str = "NOAUTH Authentication required.";
 const MISCONF: &str = "MISCONF Errors writing to the disk.";
@@ -62,7 +59,6 @@ impl Server {
             Request::Ping | Request::Write | Request::Follow(_) | Request::HandOver { .. }
         );
         let is_stale = self.followed().is_some_and(|(_, is_up)| !is_up);
-        let standing = self.standing();
         match (self.mood, request) {
             (Mood::LockedOut, Request::Accepted) => None,
             (Mood::LockedOut, _) => Some(NOAUTH),
@@ -73,8 +69,6 @@ impl Server {
             (Mood::Busy, Request::Multi | Request::Exec | Request::Accepted) => None,
             (Mood::Busy, _) => Some(BUSY),
             _ if is_about_data && self.is_loading(around) => Some(LOADING),
-            (_, Request::Ping | Request::Write) if standing == Standing::Outdated => Some(OUTDATED),
-            (_, Request::Write) if standing == Standing::Waiting => Some(LOADING),
             (Mood::Misconfigured, Request::Ping | Request::Write) => Some(MISCONF),
             (Mood::RefusesStaleData, Request::Ping) if is_stale => Some(MASTERDOWN),
             _ => None,
@@ -156,10 +150,9 @@ impl Server {
         if self.hold(client) {
             return None;
         }
-        self.restart = None;
         self.position.offset += 1;
         self.stream(around);
-        let is_confirmed = around.settings.before_reply == 0;
+        let is_confirmed = around.settings.awaited_replicas == 0;
         if is_confirmed || around.is_broken(Fault::AcknowledgedEarly) {
             return Some(Answer::Written(self.position));
         }

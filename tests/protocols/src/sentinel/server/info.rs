@@ -17,7 +17,6 @@ impl Server {
         let mut text = String::with_capacity(512);
         let is_written = self.write_info(&mut text, around);
         debug_assert!(is_written.is_ok(), "a string has room");
-        text += &self.guard_info(around);
         if self.mood == Mood::CutInfo {
             text.truncate(around.dice.below(text.len() as u64) as usize);
         }

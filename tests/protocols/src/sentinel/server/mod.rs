@@ -1,14 +1,11 @@
-//! Model of a server with data: its role, its position in a history, and its replies as far as Sentinels notice them.
+//! Model of Redis's server: its role, its position in a history, and its replies as far as Sentinels notice them.
 
 mod commands;
-mod guard;
 mod info;
 mod replication;
 
 use self::replication::{Attached, Following, Handover};
 pub(super) use info::{Facts, Role as ReportedRole};
-
-use ::replication::restart::Restart;
 
 use super::address::Address;
 use super::around::Around;
@@ -78,15 +75,11 @@ pub(super) struct Server {
     pub(super) configured: Option<Address>,
     pub(super) priority: u32,
     pub(super) mood: Mood,
-    /// Set while this server may lack data since its start.
-    restart: Option<Restart>,
-    /// Data in the files of this server while a stranger has its address.
-    own_position: Option<HistoryPosition>,
     clients: Vec<SocketId>,
     subscribers: Vec<SocketId>,
     transactions: Vec<Transaction>,
     replicas: Vec<Attached>,
-    /// Writes whose replies wait for replicas: client and offset.
+    /// Writes whose clients are blocked in WAIT: client and offset.
     unconfirmed: Vec<(SocketId, u64)>,
     loading_until: i64,
     next_check: i64,
@@ -109,8 +102,6 @@ impl Server {
             configured: primary,
             priority: around.settings.priority(node),
             mood: Mood::Normal,
-            restart: None,
-            own_position: None,
             clients: Vec::new(),
             subscribers: Vec::new(),
             transactions: Vec::new(),
@@ -139,7 +130,6 @@ impl Server {
         process.is_up = true;
         process.is_host_up = true;
         self.loading_until = around.now + around.dice.below(around.settings.loading) as i64;
-        self.restart = guard::restart(data, position, self.loading_until, around);
         self.next_check = around.now + around.dice.below(PERIOD as u64) as i64;
         self.role = match self.configured {
             Some(primary) => Role::Replica(Following::new(primary, self.loading_until)),
@@ -227,7 +217,6 @@ impl Server {
             self.next_check = around.now + PERIOD;
             self.send_heartbeats(around);
         }
-        self.look_at_restart(around);
         let next = self.look_at_link(is_check, around);
         around.wake(self.node, next.min(self.next_check));
     }

@@ -1,10 +1,9 @@
 //! Replication between simulated servers, and planned switches with FAILOVER.
 
-use super::{Role, Server, guard};
+use super::{Role, Server};
 use crate::network::SocketId;
 use crate::sentinel::address::Address;
 use crate::sentinel::around::Around;
-use crate::sentinel::failure::Rule;
 use crate::sentinel::fault::Fault;
 use crate::sentinel::histories::HistoryPosition;
 use crate::sentinel::message::{Answer, Message};
@@ -99,11 +98,6 @@ impl Server {
         if self.followed().map(|(primary, _)| primary) == primary {
             return;
         }
-        if self.own_position.is_some() {
-            let what = format_args!("the stranger at the address of {} gets a role", self.node);
-            around.fail(Rule::Data, what);
-        }
-        self.restart = None;
         self.leave_role(around);
         around.say(|| {
             let target = primary.map_or_else(|| "no one".into(), |it| it.to_string());
@@ -193,7 +187,7 @@ impl Server {
             Role::Replica(following) => takes_over || !following.is_up(),
             Role::Primary(_) => takes_over && !has_all,
         };
-        if is_refused || self.is_loading(around) || !self.admits(position, listed, around) {
+        if is_refused || self.is_loading(around) {
             around.say(|| format!("server {} refuses a replica", self.node));
             around.send(socket, Message::NoSync);
             around.close(socket);
@@ -229,19 +223,13 @@ impl Server {
         let received_at = around.now;
         match (message, &mut following.link) {
             (Message::Continue, link) => {
-                self.restart = None;
                 *link = Link::Up {
                     socket,
                     received_at,
                 };
                 following.hands_over = false;
             }
-            (Message::Full(position), _) if guard::is_foreign(position, around) => {
-                around.close(socket);
-                self.link_closed(socket, around);
-            }
             (Message::Full(position), link) => {
-                self.restart = None;
                 let until = around.now + around.dice.below(around.settings.loading) as i64;
                 *link = Link::Loading {
                     socket,
@@ -312,7 +300,7 @@ impl Server {
 
     /// Replies to writes that enough replicas have.
     fn confirm_writes(&mut self, around: &mut Around) {
-        let needed = around.settings.before_reply;
+        let needed = around.settings.awaited_replicas;
         let (replicas, position) = (&self.replicas, self.position);
         self.unconfirmed.retain(|(client, offset)| {
             let count = replicas
