@@ -28,13 +28,13 @@ const MAX_PARTS: usize = 1 << 17;
 
 /// A part of the stream that is contiguous in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stretch {
+pub(crate) struct Stretch {
     /// Offset in the stream.
-    pub start: ReplicationOffset,
+    pub(crate) start: ReplicationOffset,
     /// Length in bytes.
-    pub len: u64,
+    pub(crate) len: u64,
     /// Position in the file.
-    pub at: u64,
+    pub(crate) at: u64,
 }
 
 /// Generation of the trail. It changes when a command that changes data is in no file, or when files are deleted.
@@ -45,11 +45,11 @@ pub struct TrailNumber(u64);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Passage {
     /// Trail for which the bytes were intended.
-    pub trail: TrailNumber,
+    pub(crate) trail: TrailNumber,
     /// Parts that change data, in order.
-    pub stretches: Vec<Stretch>,
+    pub(crate) stretches: Vec<Stretch>,
     /// Offset in the stream after the write.
-    pub end: ReplicationOffset,
+    pub(crate) end: ReplicationOffset,
 }
 
 /// A part of the stream that is sent to a replica from before the backlog.

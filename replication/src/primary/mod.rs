@@ -166,12 +166,13 @@ impl Primary {
         self.alone_since = now;
     }
 
-    /// Appends bytes to the stream. Returns the trail they belong to if the append-only file gets them, too.
-    pub fn push(&mut self, bytes: &[u8], status: LogStatus) -> Option<TrailNumber> {
+    /// As [`Primary::push_pieces`], for plain bytes.
+    #[cfg(test)]
+    pub(crate) fn push(&mut self, bytes: &[u8], status: LogStatus) -> Option<TrailNumber> {
         self.push_pieces(std::iter::once(Piece::Plain(bytes)), status)
     }
 
-    /// As [`Primary::push`], for several pieces.
+    /// Appends pieces to the stream. Returns the trail they belong to if the append-only file gets them, too.
     pub fn push_pieces<'a>(
         &mut self,
         pieces: impl Iterator<Item = Piece<'a>>,
