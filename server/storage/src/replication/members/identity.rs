@@ -66,7 +66,7 @@ fn remove(disk: &dyn Disk, path: &Path) -> io::Result<()> {
 
 /// Brings the file with the member's number up to date. Blocks.
 fn save_number(storage: &Storage, settings: &Settings) {
-    let mut saved = storage.replication.members.file.0.lock();
+    let mut saved = runtime::thread::lock(&storage.replication.members.file.0);
     let (disk, wanted) = (&*storage.disk, wanted_file(storage, settings));
     if saved.file == wanted {
         return;
