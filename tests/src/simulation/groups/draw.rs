@@ -264,7 +264,11 @@ impl Drawer<'_> {
                 } else {
                     Order::MoveQueue(queue)
                 };
-                (self.primary(), order)
+                let mut neighbour = self.queue();
+                if neighbour == queue {
+                    neighbour = (queue + 1) % self.plan.queues().len();
+                }
+                (Target::Primary { queue: neighbour }, order)
             }
             (Layout::Cluster, 2) if self.may_force => {
                 // The guarantee of `replicas-before-reply` does not cover each TAKEOVER.

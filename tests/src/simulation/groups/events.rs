@@ -42,8 +42,8 @@ pub(crate) enum Target {
         queue: usize,
         choice: usize,
     },
-    /// A server of the first shard. It is 0 for the one that was the primary at the last [`Action::Cast`].
-    Part(usize),
+    /// A server of the first shard. It is 0 for the one that was the primary at the last [`Action::NumberShard`].
+    ShardMember(usize),
     Sentinel(usize),
     /// The node that has logged last.
     LastInLog,
@@ -53,9 +53,11 @@ pub(crate) enum Target {
 pub(crate) enum Action {
     Stop(Stop, Return),
     /// Numbers the servers of the first shard anew, by their present roles.
-    Cast,
+    NumberShard,
     /// A stopped node returns now, before its time.
     Start,
+    /// A stopped node never returns.
+    GiveUp,
     Freeze(Duration),
     /// A client's command holds all shards for this time.
     SlowCommand(Duration),

@@ -209,14 +209,14 @@ impl Observation {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Life {
     pub(crate) started: Time,
-    pub(crate) forgotten: Forgotten,
+    pub(crate) forgotten: PossibleLoss,
 }
 
 /// The writes of the previous process that a server's files may lack, by the manual's account of persistence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Forgotten {
+pub(crate) enum PossibleLoss {
     Nothing,
-    /// Those since the last snapshot. FLUSHALL makes one.
+    /// Those since the last snapshot, or since the last sync of the AOF.
     Unsaved,
     Anything,
 }
@@ -266,6 +266,8 @@ pub(crate) struct History {
     pub(crate) flushes: Vec<Flush>,
     /// The times at which the operator has asked for a FAILOVER, or for one by the Sentinels.
     pub(crate) switches: Vec<Time>,
+    /// The queues whose slots the operator has tried to move in any way, with the times.
+    pub(crate) moves: Vec<(usize, Time)>,
     pub(crate) reshards: Vec<Reshard>,
     /// The nodes of a cluster that have lost their identity.
     pub(crate) replaced: Vec<usize>,
@@ -381,11 +383,11 @@ impl History {
     }
 
     /// The largest loss of writes that the restarts of a node between two of its processes allow.
-    pub(crate) fn forgotten(&self, node: usize, earlier: usize, later: usize) -> Forgotten {
+    pub(crate) fn forgotten(&self, node: usize, earlier: usize, later: usize) -> PossibleLoss {
         let lives = self.lives[node][earlier + 1..=later].iter();
         lives
             .map(|life| life.forgotten)
             .max()
-            .unwrap_or(Forgotten::Nothing)
+            .unwrap_or(PossibleLoss::Nothing)
     }
 }

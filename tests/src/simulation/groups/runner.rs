@@ -19,7 +19,7 @@ use crate::seeds;
 /// The argument with which the program runs one seed itself. The seed and the events that are left out follow.
 pub const RUN_HERE: &str = "--here";
 /// Time between two looks of the watchdog.
-const LOOK: Duration = Duration::from_secs(20);
+const WATCHDOG_PERIOD: Duration = Duration::from_secs(20);
 /// Processor time after which a run counts as an endless loop.
 const MAX_PROCESSOR_TIME: Duration = Duration::from_secs(300);
 
@@ -83,7 +83,7 @@ pub fn run_here(seed: u64, left_out: &[usize]) -> ! {
 fn watch() {
     let mut before = Duration::ZERO;
     loop {
-        std::thread::sleep(LOOK);
+        std::thread::sleep(WATCHDOG_PERIOD);
         let used =
             Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).expect("it is not negative");
         let status = std::fs::read_to_string("/proc/self/status").expect("Linux has this file");

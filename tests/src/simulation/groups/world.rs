@@ -21,7 +21,7 @@ use super::checks::recovery::{self, RECOVERY_TIME};
 use super::checks::{losses, messages, service, states};
 use super::clients::{Shared, bystander, channel, observer, operator, scanner, stream, worker};
 use super::events::{Action, Moment, Traffic};
-use super::history::{Forgotten, History, Job, Time, Trouble};
+use super::history::{History, Job, PossibleLoss, Time, Trouble};
 use super::nodes::Node;
 use super::plan::Plan;
 use super::violation::{Rule, Violation};
@@ -32,7 +32,7 @@ const CLIENTS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 1, 1));
 /// The host of the observers and the operator, whose links always work.
 const OBSERVERS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 1, 2));
 /// Time between two looks at the processes, and at a condition that is awaited.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_PERIOD: Duration = Duration::from_millis(50);
 /// Longest wait of an event for its moment.
 const MAX_WAIT: Duration = Duration::from_secs(8);
 /// Time in which the last writes of the workers end.
@@ -61,8 +61,8 @@ struct World {
     /// With their times.
     repairs: Vec<(Time, Repair)>,
     observers: Rc<Host>,
-    /// The servers of the first shard, beginning with the one that was the primary at the last `Action::Cast`.
-    cast: Vec<usize>,
+    /// The servers of the first shard, beginning with the one that was the primary at the last `Action::NumberShard`.
+    shard_members: Vec<usize>,
     /// Number of addresses that nodes have had.
     used_addresses: u8,
     dice: Random,
@@ -128,7 +128,7 @@ impl World {
             nodes: nodes.collect(),
             absences: BTreeMap::new(),
             repairs: Vec::new(),
-            cast: shared.plan.first_shard(),
+            shard_members: shared.plan.first_shard(),
             used_addresses: count as u8,
             dice: Random::new(!shared.plan.seed),
             machine,
@@ -167,12 +167,12 @@ impl World {
         for (index, event) in shared.plan.events.iter().enumerate() {
             // An event that is left out still takes its time, so that the others keep their distances.
             self.await_moment(event.moment)?;
-            if !left_out.contains(&index) || matches!(event.action, Action::Cast) {
+            if !left_out.contains(&index) || matches!(event.action, Action::NumberShard) {
                 self.apply(event);
             }
         }
         while !self.repairs.is_empty() || self.absences.values().any(Absence::will_end) {
-            self.pass(LOOK)?;
+            self.pass(POLL_PERIOD)?;
         }
         let recovered = self.recover();
         let history = shared.history.borrow();
@@ -197,7 +197,7 @@ impl World {
         let shared = self.shared.clone();
         for node in (0..shared.plan.nodes()).rev() {
             self.nodes[node].set_sync_time(shared.plan.sync_time);
-            self.start(node, Forgotten::Nothing);
+            self.start(node, PossibleLoss::Nothing);
         }
         for server in 0..shared.plan.servers.len() {
             self.start_client(move |shared| observer::observe(shared, server));
@@ -223,7 +223,7 @@ impl World {
             self.start_on(&clients, move |shared| channel::subscribe(shared, server));
         }
         let forming = self.start_client(operator::form);
-        self.await_success(|_| {
+        self.await_success(RECOVERY_TIME, |_| {
             if forming.is_alive() {
                 return Err(Rule::Forms.broken("some nodes don't know each other".to_owned()));
             }
@@ -236,28 +236,46 @@ impl World {
         Ok(())
     }
 
-    /// Lets the workers write again and then rest. Returns the jobs of each queue, or None if the manual asks for a person.
+    /// Returns the jobs of each queue, or None if the servers have not recovered from a state for which the manual asks for a person.
     fn recover(&mut self) -> Result<Option<Vec<Vec<Job>>>, Violation> {
-        let shared = self.shared.clone();
         // The operator's last command may still be under way.
         self.pass(Duration::from_secs(1))?;
         story::tell(self.now(), "all faults have ended");
-        if recovery::needs_person(&shared.plan, &shared.history.borrow()) {
-            return Ok(None);
+        let may_need_person =
+            recovery::needs_person(&self.shared.plan, &self.shared.history.borrow());
+        // A failure is excused then, so a long wait for the recovery would prove nothing.
+        let limit = if may_need_person {
+            RECOVERY_TIME / 6
+        } else {
+            RECOVERY_TIME
+        };
+        match self.write_and_rest(limit) {
+            Err(violation) if may_need_person && violation.rule != Rule::NoCrash => Ok(None),
+            result => result.map(Some),
         }
+    }
+
+    /// Lets the workers write again and then rest, and waits at most `limit` for each. Returns the jobs of each queue.
+    fn write_and_rest(&mut self, limit: Duration) -> Result<Vec<Vec<Job>>, Violation> {
+        let shared = self.shared.clone();
         if !shared.plan.layout.fails_over() {
             self.mend_roles()?;
         }
         shared.traffic.set(Traffic::Busy);
         let since = self.now();
-        self.await_success(|history| recovery::accepts_writes(&shared.plan, history, since))?;
+        self.await_success(limit, |history| {
+            recovery::accepts_writes(&shared.plan, history, since)
+        })?;
         shared.traffic.set(Traffic::Quiet);
         self.pass(LAST_WRITES)?;
         shared.wants_digests.set(true);
         let since = self.now();
         let running = self.running_servers();
-        self.await_success(|history| recovery::common_jobs(&shared.plan, history, &running, since))
-            .map(Some)
+        let hosts =
+            Vec::from_iter((0..shared.plan.servers.len()).map(|server| shared.host(server)));
+        self.await_success(limit, |history| {
+            recovery::common_jobs(&shared.plan, history, &running, &hosts, since)
+        })
     }
 
     fn running_servers(&self) -> Vec<usize> {
@@ -300,18 +318,19 @@ impl World {
         Ok(())
     }
 
-    /// Runs until `check` succeeds, for at most [`RECOVERY_TIME`].
+    /// Runs until `check` succeeds, for at most `limit`.
     fn await_success<T>(
         &mut self,
+        limit: Duration,
         check: impl Fn(&History) -> Result<T, Violation>,
     ) -> Result<T, Violation> {
-        let end = self.now() + RECOVERY_TIME;
+        let end = self.now() + limit;
         loop {
             let result = check(&self.shared.history.borrow());
             if result.is_ok() || self.now() >= end {
                 return result;
             }
-            self.pass(LOOK)?;
+            self.pass(POLL_PERIOD)?;
         }
     }
 
@@ -320,7 +339,7 @@ impl World {
             Moment::After(time) => self.pass(time),
             Moment::AfterRestarts(time) => {
                 while self.absences.values().any(Absence::will_end) {
-                    self.pass(LOOK)?;
+                    self.pass(POLL_PERIOD)?;
                 }
                 self.pass(time)
             }
@@ -353,7 +372,7 @@ impl World {
     fn await_history(&mut self, is_done: impl Fn(&History) -> bool) -> Result<(), Violation> {
         let end = self.now() + MAX_WAIT;
         while self.now() < end && !is_done(&self.shared.history.borrow()) {
-            self.pass(LOOK)?;
+            self.pass(POLL_PERIOD)?;
         }
         Ok(())
     }
@@ -366,7 +385,7 @@ impl World {
     fn run(&mut self, limit: Duration, is_done: impl Fn() -> bool) -> Result<(), Violation> {
         let end = self.now() + limit;
         while self.now() < end && !is_done() {
-            let next_look = end.min(self.now() + LOOK);
+            let next_look = end.min(self.now() + POLL_PERIOD);
             while self.now() < next_look && !is_done() {
                 self.machine.step_until(next_look);
             }

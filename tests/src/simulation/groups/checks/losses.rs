@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use crate::simulation::groups::events::{Action, Order};
 use crate::simulation::groups::history::{
-    Change, Disturbance, Forgotten, History, Job, Observation, Outcome, Reshard, Time, Trouble,
+    Change, Disturbance, History, Job, Observation, Outcome, PossibleLoss, Reshard, Time, Trouble,
     Write,
 };
-use crate::simulation::groups::plan::{Persistence, Plan};
+use crate::simulation::groups::plan::{Layout, Persistence, Plan};
 use crate::simulation::groups::violation::{Rule, Violation};
 
 /// Time after the end of a fault in which a group may still be recovering from it.
@@ -17,14 +17,18 @@ pub(super) const AFTERMATH: Duration = Duration::from_secs(30);
 /// A server takes part in a failover if nothing but a restart has disturbed it for this time before.
 const SETTLING: Duration = Duration::from_secs(10);
 /// Time between the choice of a replica and its promotion. Writes of that time may reach only the others.
-const CHOICE: Duration = Duration::from_secs(2);
+const MAX_PROMOTION_DELAY: Duration = Duration::from_secs(2);
 
 /// Longest time between the request of an observer and the moment at which the server reads its data.
-const READING: Duration = Duration::from_secs(1);
+const MAX_OBSERVATION_DELAY: Duration = Duration::from_secs(1);
 /// A server takes part in a failover that begins this long after it has restarted and loaded its data.
 const REJOINING: Duration = Duration::from_secs(1);
-/// Longest time that a save takes beyond its keys, and the largest number of keys.
-const SAVING: (Duration, u32) = (Duration::from_secs(1), 3);
+/// Longest time that a save takes beyond the time for its keys.
+const MAX_SAVE_OVERHEAD: Duration = Duration::from_secs(1);
+/// Largest number of keys on a server in a run without a bystander.
+const MAX_KEYS: u32 = 5;
+/// Longest time between two syncs of an AOF with `appendfsync everysec`.
+const MAX_SYNC_PERIOD: Duration = Duration::from_secs(2);
 
 /// Returns the number of excused losses. `last_jobs` has the content of each queue at the end, unless the run has ended without one.
 pub(crate) fn check(
@@ -33,7 +37,8 @@ pub(crate) fn check(
     last_jobs: Option<&[Vec<Job>]>,
 ) -> Result<usize, Violation> {
     let mut excused = 0;
-    for write in history.attempts() {
+    let attempts = history.attempts();
+    for &write in &attempts {
         let Outcome::Acknowledged(acknowledged) = write.outcome else {
             continue;
         };
@@ -41,28 +46,31 @@ pub(crate) fn check(
             Change::Add => history.first_removal_of(&write),
             Change::Remove => Time::MAX,
         };
-        let trail = Trail {
+        let trace = WriteTrace {
             plan,
             history,
+            attempts: &attempts,
             write,
             acknowledged,
             undone,
         };
-        let is_lost = |jobs: &[Vec<Job>]| trail.is_missing_from(&jobs[write.queue]);
+        let is_lost = |jobs: &[Vec<Job>]| trace.is_missing_from(&jobs[write.queue]);
         if undone == Time::MAX && last_jobs.is_some_and(is_lost) {
-            trail.check_loss()?;
+            trace.check_loss()?;
             excused += 1;
         }
         // Clients act on what a primary shows them, even if a server with the write replaces that primary later.
-        trail.check_takeovers()?;
+        trace.check_takeovers()?;
     }
     Ok(excused)
 }
 
 /// An acknowledged write, and the means to follow it through the servers.
-struct Trail<'a> {
+struct WriteTrace<'a> {
     plan: &'a Plan,
     history: &'a History,
+    /// All writes of the run.
+    attempts: &'a [Write],
     write: Write,
     acknowledged: Time,
     /// The time from which a later command may have undone the write.
@@ -80,19 +88,19 @@ struct Takeover<'a> {
     is_promotion: bool,
 }
 
-impl<'a> Trail<'a> {
+impl<'a> WriteTrace<'a> {
     /// Checks the rules for a write that is gone at the end.
     fn check_loss(&self) -> Result<(), Violation> {
         let broken = |rule: Rule, why: &str| Err(rule.broken(format!("{self}, {why}")));
-        if self.is_in_planned_time() {
+        if self.is_without_fault_until(Time::MAX) {
             return broken(Rule::PlannedChange, "without any fault");
         }
         let lives = self.history.lives.iter().flatten();
-        let forgetful_starts = lives.filter(|life| life.forgotten != Forgotten::Nothing);
+        let forgetful_starts = lives.filter(|life| life.forgotten != PossibleLoss::Nothing);
         if self.plan.confirms_writes && forgetful_starts.count() <= 1 {
             return broken(Rule::ConfirmedWrite, "although a replica had confirmed it");
         }
-        if self.is_back_in_cache() {
+        if self.has_reappeared_without_persistence() {
             return broken(
                 Rule::NoStaleCache,
                 "although all servers had removed it, and none should keep files",
@@ -103,12 +111,21 @@ impl<'a> Trail<'a> {
 
     /// A write can also be lost without a takeover, if a primary has acknowledged it after it had been replaced.
     fn check_takeovers(&self) -> Result<(), Violation> {
-        for takeover in self.takeovers() {
+        let takeovers = self.takeovers();
+        for (index, takeover) in takeovers.iter().enumerate() {
             let (name, time) = (self.plan.name(takeover.server), takeover.first_seen.time);
-            if self.has_operator_accepted_loss(time) {
+            // Once clients have written to a primary without the write, their writes win.
+            let is_superseded = takeovers[..index]
+                .iter()
+                .any(|earlier| self.has_diverged(earlier, takeover.begun));
+            if is_superseded || self.has_operator_accepted_loss(time) {
                 break;
             }
-            if let Some((rule, why)) = self.fault_in(&takeover) {
+            let successor = takeovers[index..]
+                .iter()
+                .find(|later| later.server != takeover.server);
+            let replaced = successor.map_or(Time::MAX, |successor| successor.begun);
+            if let Some((rule, why)) = self.fault_in(takeover, replaced) {
                 let evidence = format!("{self} at {time:.3?}, as {name} {why}");
                 return Err(rule.broken(evidence));
             }
@@ -116,9 +133,17 @@ impl<'a> Trail<'a> {
         Ok(())
     }
 
-    /// The rule that a takeover has broken, and what the new primary has done.
-    fn fault_in(&self, takeover: &Takeover<'_>) -> Option<(Rule, String)> {
-        if self.was_in_own_files(takeover) {
+    /// The rule that a takeover has broken, and what the new primary has done. Another server takes over at the time `replaced`.
+    fn fault_in(&self, takeover: &Takeover<'_>, replaced: Time) -> Option<(Rule, String)> {
+        // A server of a pair or a chain restarts in the role in which it was last seen, which may be outdated.
+        let has_chosen_role = takeover.is_promotion || self.plan.layout.fails_over();
+        if has_chosen_role && self.is_without_fault_until(takeover.first_seen.time) {
+            return Some((
+                Rule::PlannedChange,
+                "has taken over without any fault".to_owned(),
+            ));
+        }
+        if !takeover.is_promotion && self.was_in_own_files(takeover) {
             return Some((Rule::DurableWrite, "has restarted".to_owned()));
         }
         // A replica without Sentinels copies the primary that it was told to.
@@ -129,13 +154,18 @@ impl<'a> Trail<'a> {
             (0..self.plan.servers.len()).filter(|server| *server != takeover.server);
         witnesses.find_map(|witness| {
             let name = self.plan.name(witness);
-            if self.was_moved_past(witness, takeover) {
+            if self.has_missed_slot_move(witness, takeover) {
                 let why = format!("was promoted after {name} had moved the slot to its primary");
                 return Some((Rule::MoveKeepsCopies, why));
             }
-            let sight = self.sight_before(witness, takeover)?;
+            let with_write = self.observation_before(witness, takeover)?;
+            if self.has_write_of_later_primary(takeover, with_write)
+                || self.has_lost_slot(witness, with_write, takeover)
+            {
+                return None;
+            }
             let was_passed_over =
-                self.took_part(witness, takeover) && self.still_has(witness, sight, takeover);
+                self.took_part(witness, takeover) && self.still_has(witness, with_write, takeover);
             if takeover.is_promotion {
                 let is_wrong = was_passed_over && self.plan.servers[witness].is_eligible;
                 return is_wrong.then(|| {
@@ -151,8 +181,10 @@ impl<'a> Trail<'a> {
                     format!("has returned without it while {name} had it"),
                 ));
             }
-            let given_up = self.given_up_after(witness, sight)?;
-            (given_up > takeover.begun && !self.has_diverged(takeover, given_up)).then(|| {
+            let given_up = self.given_up_after(witness, with_write)?;
+            ((takeover.begun..replaced).contains(&given_up)
+                && !self.has_diverged(takeover, given_up))
+            .then(|| {
                 (
                     Rule::NoOlderData,
                     format!("has returned without it, and {name} has copied that"),
@@ -161,7 +193,7 @@ impl<'a> Trail<'a> {
         })
     }
 
-    /// True if there was an order for emergencies before `time`, or a fault while the queue was moved key by key. MIGRATE waits
+    /// True if there was an order for emergencies shortly before `time`, or a fault while the queue was moved key by key. MIGRATE waits
     /// neither for files nor for replicas.
     fn has_operator_accepted_loss(&self, time: Time) -> bool {
         let is_disturbed_move = |reshard: &Reshard| {
@@ -171,17 +203,16 @@ impl<'a> Trail<'a> {
                 && !self.history.is_calm(&times)
         };
         let is_emergency = |one: &Disturbance| {
-            one.trouble == Trouble::Emergency
-                && one.from < time + READING
-                && self.write.sent < one.from + AFTERMATH
+            let effects = one.from.saturating_sub(MAX_OBSERVATION_DELAY)..one.from + AFTERMATH;
+            one.trouble == Trouble::Emergency && effects.contains(&time)
         };
         self.history.reshards.iter().any(is_disturbed_move)
             || self.history.disturbances.iter().any(is_emergency)
     }
 
-    /// True if there was no fault shortly before the write or after it. Clean restarts of several nodes at once count as one.
-    fn is_in_planned_time(&self) -> bool {
-        let since = self.write.sent.saturating_sub(AFTERMATH)..=Time::MAX;
+    /// True if there was no fault from shortly before the write until `end`. Clean restarts of several nodes at once count as a fault.
+    fn is_without_fault_until(&self, end: Time) -> bool {
+        let since = self.write.sent.saturating_sub(AFTERMATH)..=end;
         let all = &self.history.disturbances;
         let is_alone = |one: &Disturbance| {
             let times = one.from..=one.until;
@@ -192,20 +223,28 @@ impl<'a> Trail<'a> {
         recent.all(|one| one.trouble == Trouble::CleanRestart && is_alone(one))
     }
 
-    /// True if a server's files may lack the write, which it has shown in `sight`, after the restarts up to a later life.
-    fn may_be_forgotten(&self, server: usize, sight: &Observation, life: usize) -> bool {
-        match self.history.forgotten(server, sight.life, life) {
-            Forgotten::Nothing => false,
-            Forgotten::Unsaved => !self.write.is_saved && !self.was_saved(server, sight),
-            Forgotten::Anything => true,
+    /// True if a server's files may lack the write, which it has shown in `with_write`, after the restarts up to a later life.
+    fn may_be_forgotten(&self, server: usize, with_write: &Observation, life: usize) -> bool {
+        match self.history.forgotten(server, with_write.life, life) {
+            PossibleLoss::Nothing => false,
+            PossibleLoss::Unsaved => {
+                let has_snapshots = self.plan.servers[server].persistence == Persistence::Snapshots;
+                let is_saved_at_once = self.write.is_saved && has_snapshots;
+                !is_saved_at_once && !self.was_saved(server, with_write)
+            }
+            PossibleLoss::Anything => true,
         }
     }
 
-    /// True if a server has had the write for so long before `sight` that it must have finished a snapshot with it.
-    fn was_saved(&self, server: usize, sight: &Observation) -> bool {
-        // A save may just have begun without the write.
-        let span = self.plan.save_period + 2 * (SAVING.0 + SAVING.1 * self.plan.key_time);
-        let times = sight.time.saturating_sub(span)..=sight.time;
+    /// True if a server has had the write for so long before `with_write` that it must have synced a snapshot or its AOF with it.
+    fn was_saved(&self, server: usize, with_write: &Observation) -> bool {
+        let period = match self.plan.servers[server].persistence {
+            Persistence::Aof(_) => MAX_SYNC_PERIOD,
+            Persistence::Off | Persistence::Snapshots => self.plan.save_period,
+        };
+        // A save or a rewrite may just have begun without the write.
+        let span = period + 2 * (MAX_SAVE_OVERHEAD + MAX_KEYS * self.plan.key_time);
+        let times = with_write.time.saturating_sub(span)..=with_write.time;
         let mut observations = self.history.observations[server]
             .iter()
             .filter(|seen| times.contains(&seen.time));
@@ -217,7 +256,7 @@ impl<'a> Trail<'a> {
     }
 
     /// True if no server has persistence, and each one that has shown a job has then shown its removal.
-    fn is_back_in_cache(&self) -> bool {
+    fn has_reappeared_without_persistence(&self) -> bool {
         let (plan, history) = (self.plan, self.history);
         let has_files =
             plan.servers
@@ -243,22 +282,22 @@ impl<'a> Trail<'a> {
     }
 
     /// True if a primary has moved the queue with the write away, while the replica that took over later ran undisturbed.
-    fn was_moved_past(&self, server: usize, takeover: &Takeover<'_>) -> bool {
-        let Some(sight) = self.last_sight(server, takeover.begun) else {
+    fn has_missed_slot_move(&self, server: usize, takeover: &Takeover<'_>) -> bool {
+        let Some(with_write) = self.last_observation_with_write(server, takeover.begun) else {
             return false;
         };
         let next = self.history.observations[server]
             .iter()
-            .find(|seen| seen.time > sight.time);
+            .find(|seen| seen.time > with_write.time);
         let has_moved = |next: &Observation| {
-            next.life == sight.life
+            next.life == with_write.life
                 && next.primary.is_none()
                 && next.is_elsewhere[self.write.queue]
                 && next.time < takeover.begun
         };
-        let times = sight.time.saturating_sub(SETTLING)..=takeover.first_seen.time;
+        let times = with_write.time.saturating_sub(SETTLING)..=takeover.first_seen.time;
         takeover.is_promotion
-            && sight.primary.is_none()
+            && with_write.primary.is_none()
             && next.is_some_and(has_moved)
             && self.is_undisturbed(takeover.server, &times)
     }
@@ -274,7 +313,7 @@ impl<'a> Trail<'a> {
     }
 
     /// The last observation of the queue on a server before `time`, if that shows the write.
-    fn last_sight(&self, server: usize, time: Time) -> Option<&'a Observation> {
+    fn last_observation_with_write(&self, server: usize, time: Time) -> Option<&'a Observation> {
         let observations = self.history.observations[server].iter().rev();
         let mut earlier =
             observations.filter(|seen| seen.time < time && seen.queues[self.write.queue].is_some());
@@ -293,9 +332,19 @@ impl<'a> Trail<'a> {
         let mut takeovers = Vec::new();
         for (server, observations) in self.history.observations.iter().enumerate() {
             for (index, seen) in observations.iter().enumerate() {
-                if !(self.acknowledged..self.undone.saturating_sub(READING)).contains(&seen.time)
+                if !(self.acknowledged..self.undone.saturating_sub(MAX_OBSERVATION_DELAY))
+                    .contains(&seen.time)
                     || !seen.leads(queue)
                     || !self.is_missing_in(seen)
+                {
+                    continue;
+                }
+                // A node of a cluster that has just learned of its successor serves the observer as a replica, before ROLE says so.
+                let next = observations
+                    .get(index + 1)
+                    .filter(|next| next.life == seen.life);
+                if self.plan.layout == Layout::Cluster
+                    && next.is_none_or(|next| next.primary.is_some())
                 {
                     continue;
                 }
@@ -330,38 +379,82 @@ impl<'a> Trail<'a> {
     /// True if the new primary had the write as the primary before, and its files had to keep it.
     fn was_in_own_files(&self, takeover: &Takeover<'_>) -> bool {
         let (server, life) = (takeover.server, takeover.first_seen.life);
-        self.last_sight(server, takeover.begun)
-            .is_some_and(|sight| {
-                sight.primary.is_none()
-                    && sight.life < life
-                    && !self.may_be_forgotten(server, sight, life)
+        self.last_observation_with_write(server, takeover.begun)
+            .is_some_and(|with_write| {
+                with_write.primary.is_none()
+                    && with_write.life < life
+                    && !self.may_be_forgotten(server, with_write, life)
             })
     }
 
     /// The last observation of a server before the new primary was chosen, if that shows the write.
-    fn sight_before(&self, server: usize, takeover: &Takeover<'_>) -> Option<&'a Observation> {
+    fn observation_before(
+        &self,
+        server: usize,
+        takeover: &Takeover<'_>,
+    ) -> Option<&'a Observation> {
         let lead = if takeover.is_promotion {
-            CHOICE
+            MAX_PROMOTION_DELAY
         } else {
             Duration::ZERO
         };
-        self.last_sight(server, takeover.begun.saturating_sub(lead))
+        self.last_observation_with_write(server, takeover.begun.saturating_sub(lead))
     }
 
-    /// True if a server that has shown the write in `sight` must have had it at the takeover.
-    fn still_has(&self, server: usize, sight: &Observation, takeover: &Takeover<'_>) -> bool {
+    /// True if the new primary has a later write that a witness lacks in `with_write`. The two have diverged then, and the later write wins.
+    fn has_write_of_later_primary(
+        &self,
+        takeover: &Takeover<'_>,
+        with_write: &Observation,
+    ) -> bool {
+        let queue = self.write.queue;
+        let shows = |seen: &Observation, write: &Write| {
+            let jobs = seen.queues[queue].as_ref();
+            jobs.is_some_and(|jobs| jobs.contains(&write.job) == (write.change == Change::Add))
+        };
+        self.attempts.iter().any(|later| {
+            later.queue == queue
+                && later.outcome.may_have_effect()
+                && (with_write.time..takeover.first_seen.time).contains(&later.sent)
+                && shows(takeover.first_seen, later)
+                && !shows(with_write, later)
+        })
+    }
+
+    /// True if the queue has left the shard of a server between `with_write` and the takeover.
+    fn has_lost_slot(
+        &self,
+        server: usize,
+        with_write: &Observation,
+        takeover: &Takeover<'_>,
+    ) -> bool {
+        let mut observations = self.history.observations[server].iter();
+        observations.any(|seen| {
+            (with_write.time..takeover.begun).contains(&seen.time)
+                && seen.is_elsewhere[self.write.queue]
+                && self
+                    .history
+                    .moves
+                    .iter()
+                    .any(|(queue, time)| *queue == self.write.queue && *time < seen.time)
+        })
+    }
+
+    /// True if a server that has shown the write in `with_write` must have had it at the takeover.
+    fn still_has(&self, server: usize, with_write: &Observation, takeover: &Takeover<'_>) -> bool {
         let lives = self.history.lives[server].iter();
         let life = lives.filter(|life| life.started <= takeover.begun).count() - 1;
         // It may have copied another primary that lacked the write, and have stopped before it was observed again.
         let mut observations = self.history.observations.iter().flatten();
         let may_have_copied = observations.any(|seen| {
-            (sight.time.saturating_sub(READING)..takeover.begun).contains(&seen.time)
+            (with_write.time.saturating_sub(MAX_OBSERVATION_DELAY)..takeover.begun)
+                .contains(&seen.time)
                 && seen.time > self.acknowledged
                 && self.is_missing_in(seen)
                 && seen.primary.is_none()
                 && self.runs_at(server, seen.time)
         });
-        !self.may_be_forgotten(server, sight, life) && !may_have_copied
+        !self.may_be_forgotten(server, with_write, life) && !may_have_copied
     }
 
     fn runs_at(&self, server: usize, time: Time) -> bool {
@@ -371,13 +464,14 @@ impl<'a> Trail<'a> {
         })
     }
 
-    /// The time at which a server was seen without the write after `sight`, unless a restart may explain that.
-    fn given_up_after(&self, server: usize, sight: &Observation) -> Option<Time> {
+    /// The time at which a server was seen without the write after `with_write`, unless a restart may explain that.
+    fn given_up_after(&self, server: usize, with_write: &Observation) -> Option<Time> {
         let mut observations = self.history.observations[server].iter();
         let without =
-            observations.find(|seen| seen.time > sight.time && self.is_missing_in(seen))?;
-        let is_explained = self.may_be_forgotten(server, sight, without.life);
-        (!is_explained && without.time + READING < self.undone).then_some(without.time)
+            observations.find(|seen| seen.time > with_write.time && self.is_missing_in(seen))?;
+        let is_explained = self.may_be_forgotten(server, with_write, without.life);
+        (!is_explained && without.time + MAX_OBSERVATION_DELAY < self.undone)
+            .then_some(without.time)
     }
 
     /// True if a server ran during a takeover and had loaded its data, and all links worked.
@@ -423,7 +517,7 @@ impl<'a> Trail<'a> {
     }
 }
 
-impl fmt::Display for Trail<'_> {
+impl fmt::Display for WriteTrace<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (job, time) = (self.write.job, self.acknowledged);
         match self.write.change {

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use super::losses::AFTERMATH;
 use crate::simulation::groups::history::{History, Observation};
 use crate::simulation::groups::plan::{Layout, Plan};
 use crate::simulation::groups::violation::{Rule, Violation};
 
+/// Time after a fault in which the servers may still forward commands to a former primary.
+const RECONNECTION: Duration = Duration::from_secs(5);
 /// Time in which a command reaches its server, and begins to wait there.
 const ARRIVAL: Duration = Duration::from_millis(500);
 
@@ -28,7 +29,8 @@ fn check_stream(plan: &Plan, history: &History) -> Result<(), Violation> {
         let Some(skipped) = entries.find(|entry| (sent + ARRIVAL..until).contains(entry)) else {
             continue;
         };
-        if sent > history.formed && history.is_calm(&(sent.saturating_sub(AFTERMATH)..=answered)) {
+        if sent > history.formed && history.is_calm(&(sent.saturating_sub(RECONNECTION)..=answered))
+        {
             let name = plan.name(read.server);
             return Err(Rule::NoSkippedEntry.broken(format!(
                 "the XREAD of {sent:.3?} on {name} has missed the entry of {skipped:.3?}"

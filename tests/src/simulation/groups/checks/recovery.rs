@@ -29,11 +29,13 @@ pub(crate) fn accepts_writes(plan: &Plan, history: &History, since: Time) -> Res
     Ok(())
 }
 
-/// The jobs of each queue, once the `running` servers agree on them in observations after `since`.
+/// The jobs of each queue, once the `running` servers agree on them in observations after `since`. `hosts` has the name or the
+/// address by which replicas know each server.
 pub(crate) fn common_jobs(
     plan: &Plan,
     history: &History,
     running: &[usize],
+    hosts: &[String],
     since: Time,
 ) -> Result<Vec<Vec<Job>>, Violation> {
     let broken = |evidence| Rule::Converges.broken(evidence);
@@ -44,25 +46,29 @@ pub(crate) fn common_jobs(
             .filter(|seen| seen.time > since);
         let name = plan.name(*server);
         // A node of a cluster may be left without any of the queues.
-        match last.filter(|seen| seen.queues.len() > 1 || seen.queues[0].is_some()) {
-            Some(seen) => states.push((name, seen)),
+        match last
+            .filter(|seen| !seen.is_loading && (seen.queues.len() > 1 || seen.queues[0].is_some()))
+        {
+            Some(seen) => states.push((*server, seen)),
             None => return Err(broken(format!("{name} does not serve"))),
         }
     }
     let jobs_of = |queue: usize| {
         let primaries = Vec::from_iter(states.iter().filter(|(_, seen)| seen.leads(queue)));
         let [(primary, leading)] = primaries[..] else {
-            let names = Vec::from_iter(primaries.iter().map(|(name, _)| name));
+            let names = Vec::from_iter(primaries.iter().map(|(server, _)| plan.name(*server)));
             return Err(broken(format!("queue {queue} has the primaries {names:?}")));
         };
         let jobs = &leading.queues[queue];
-        let mut holders = states
-            .iter()
-            .filter(|(_, seen)| seen.queues[queue].is_some());
+        let mut holders = states.iter().filter(|(_, seen)| {
+            seen.queues[queue].is_some() || seen.primary.as_ref() == Some(&hosts[*primary])
+        });
         match holders.find(|(_, seen)| seen.queues[queue] != *jobs || seen.digest != leading.digest)
         {
             Some((replica, _)) => Err(broken(format!(
-                "{replica} differs from {primary}, the primary of queue {queue}"
+                "{} differs from {}, the primary of queue {queue}",
+                plan.name(*replica),
+                plan.name(*primary)
             ))),
             None => Ok(jobs.clone().expect("a primary has its queue")),
         }

@@ -62,10 +62,13 @@ fn check_waits(history: &History) -> Result<(), Violation> {
         let mut disturbances = history.disturbances.iter();
         let has_restart =
             disturbances.any(|one| one.trouble.is_restart() && one.touches(&wait.times));
-        let has_flush = history
-            .flushes
-            .iter()
-            .any(|flush| flush.sent < *wait.times.end());
+        let has_flush = history.flushes.iter().any(|flush| {
+            flush.sent < *wait.times.end()
+                && flush
+                    .outcome
+                    .time()
+                    .is_none_or(|done| done + MAX_SEARCH > *wait.times.start())
+        });
         if !has_restart && !has_flush && *wait.times.end() - *wait.times.start() < MAX_SEARCH {
             let (job, confirmed, possible) = (wait.job, wait.confirmed, wait.possible);
             return Err(Rule::WaitIsTrue.broken(format!(
@@ -77,7 +80,7 @@ fn check_waits(history: &History) -> Result<(), Violation> {
     Ok(())
 }
 
-/// After restarts, two servers may each have been told to copy the other.
+/// Fails if two servers redirect a client to each other. That is allowed after a restart, which can make each a replica of the other.
 fn check_redirects(history: &History) -> Result<(), Violation> {
     for three in history.redirects.windows(3) {
         let (there, back, again) = (three[0], three[1], three[2]);

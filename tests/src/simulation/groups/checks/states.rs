@@ -1,10 +1,14 @@
 //! Checks that each state that a server has shown is one that some primary could have had.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::simulation::groups::history::{Change, History, Job, Write};
 use crate::simulation::groups::plan::Plan;
 use crate::simulation::groups::violation::{Rule, Violation};
+
+/// In a longer time between two commands, their server may have copied another primary and been promoted again.
+const MAX_GAP: Duration = Duration::from_millis(500);
 
 pub(crate) fn check(plan: &Plan, history: &History) -> Result<(), Violation> {
     let effects = history.effects();
@@ -37,13 +41,21 @@ fn check_queue(effects: &BTreeMap<(Job, Change), Write>, jobs: &[Job]) -> Result
         if !may_have_run(*job, Change::Add) {
             return Err(format!("has job {job}, which was refused"));
         }
-        // One connection leads to one process, which has run the two commands in this order.
         let previous = Job {
             number: job.number - 1,
             ..*job
         };
-        let connection = |job| effects.get(&(job, Change::Add))?.connection;
-        if connection(previous).is_none() || connection(previous) != connection(*job) {
+        // One connection leads to one process, which has run the two commands in this order.
+        let addition = |job| effects.get(&(job, Change::Add));
+        let is_successive = |(earlier, later): (&Write, &Write)| {
+            earlier.connection.is_some()
+                && earlier.connection == later.connection
+                && later.sent - earlier.sent < MAX_GAP
+        };
+        if !addition(previous)
+            .zip(addition(*job))
+            .is_some_and(is_successive)
+        {
             continue;
         }
         if jobs[place..].contains(&previous) {

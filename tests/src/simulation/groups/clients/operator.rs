@@ -46,6 +46,11 @@ pub(crate) fn carry_out(shared: &Shared, node: usize, order: Order) {
             until: now(),
         });
     }
+    if let Order::MoveQueue(queue) | Order::CancelledMove(queue, _) | Order::Reshard(queue, _) =
+        order
+    {
+        shared.history.borrow_mut().moves.push((queue, now()));
+    }
     match order {
         Order::Reshard(queue, pause) => reshard(shared, queue, node, pause),
         Order::Failover => send("FAILOVER TIMEOUT 5000"),

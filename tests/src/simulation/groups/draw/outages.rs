@@ -17,8 +17,8 @@ struct Outages<'a> {
     drawer: Drawer<'a>,
     /// The ways in which servers stop.
     ways: Vec<Stop>,
-    /// Number of servers in the shard. They are known by their parts in the current outage: part 0 is the primary.
-    parts: usize,
+    /// Number of servers in the shard. Each outage numbers them anew, so that member 0 is the primary.
+    members: usize,
     events: Vec<Event>,
 }
 
@@ -31,7 +31,7 @@ pub(super) fn draw(drawer: Drawer<'_>, is_planned: bool) -> Vec<Event> {
         ]);
     }
     let mut outages = Outages {
-        parts: drawer.plan.first_shard().len(),
+        members: drawer.plan.first_shard().len(),
         drawer,
         ways,
         events: Vec::new(),
@@ -48,14 +48,14 @@ impl Outages<'_> {
         self.drawer.dice.below(100) < percent
     }
 
-    /// All parts in a random order, in which the primary is often the first.
-    fn shuffled_parts(&mut self) -> Vec<usize> {
-        let mut parts = Vec::from_iter(0..self.parts);
+    /// All members in a random order, in which the primary is often the first.
+    fn shuffled_members(&mut self) -> Vec<usize> {
+        let mut members = Vec::from_iter(0..self.members);
         let first = usize::from(self.is_drawn(20));
-        for index in first..self.parts {
-            parts.swap(index, first + self.drawer.index(index + 1 - first));
+        for index in first..self.members {
+            members.swap(index, first + self.drawer.index(index + 1 - first));
         }
-        parts
+        members
     }
 
     fn add(&mut self, moment: Moment, target: Target, action: Action) {
@@ -73,26 +73,39 @@ impl Outages<'_> {
     /// The primary often stops last, as the writes between the stops need it.
     fn stop_servers(&mut self) {
         self.write();
-        if self.drawer.kinds.contains(&Kind::Switch) && self.is_drawn(30) {
-            let (target, order) = self.drawer.switch();
-            self.add(AT_ONCE, target, Action::Order(order));
+        if self.maybe_switch(AT_ONCE) {
             self.write();
         }
-        self.add(AT_ONCE, Target::Primary { queue: 0 }, Action::Cast);
+        self.add(AT_ONCE, Target::Primary { queue: 0 }, Action::NumberShard);
         let mut previous = None;
-        for part in self.shuffled_parts().into_iter().rev() {
-            if part > 0 && self.is_drawn(25) {
+        for member in self.shuffled_members().into_iter().rev() {
+            if member > 0 && self.is_drawn(25) {
                 continue;
             }
-            let mut moment = Moment::After(self.drawer.time(&[10, 10, 10, 500, 6000]));
+            let longest = if self.drawer.has_long_faults {
+                25_000
+            } else {
+                6000
+            };
+            let mut moment = Moment::After(self.drawer.time(&[10, 10, 500, longest]));
             if previous == Some(0) && self.is_drawn(70) {
                 moment = Moment::AfterPromotion;
             } else if previous.is_some() && self.is_drawn(70) {
                 self.write();
             }
-            self.stop(moment, part, MAX_ABSENCE);
-            previous = Some(part);
+            self.stop(moment, member, Some(MAX_ABSENCE));
+            previous = Some(member);
         }
+    }
+
+    /// Returns true if it has added an operator's order that changes a primary.
+    fn maybe_switch(&mut self, moment: Moment) -> bool {
+        let is_drawn = self.drawer.kinds.contains(&Kind::Switch) && self.is_drawn(30);
+        if is_drawn {
+            let (target, order) = self.drawer.switch();
+            self.add(moment, target, Action::Order(order));
+        }
+        is_drawn
     }
 
     /// A few writes, or the removal of all jobs. Sometimes a server then saves its data or rewrites its AOF.
@@ -119,43 +132,54 @@ impl Outages<'_> {
             1 => Action::Order(Order::Rewrite),
             _ => Action::SetTraffic(Traffic::Quiet),
         };
-        let part = self.drawer.index(self.parts + 1) % self.parts;
-        self.add(moment, Target::Part(part), action);
+        let member = self.drawer.index(self.members + 1) % self.members;
+        self.add(moment, Target::ShardMember(member), action);
     }
 
-    fn stop(&mut self, moment: Moment, part: usize, absence: Duration) {
+    fn stop(&mut self, moment: Moment, member: usize, absence: Option<Duration>) {
         let way = one_of(self.drawer.dice, &self.ways);
-        let mut comeback = self.drawer.comeback(way, Some(absence));
+        let mut comeback = self.drawer.comeback(way, absence);
         // A primary without data tests the most rules.
-        if part == 0 && self.drawer.may_lose_volumes && self.is_drawn(25) {
+        if member == 0 && self.drawer.may_lose_volumes && self.is_drawn(25) {
             comeback.volume = Volume::Empty;
         }
-        self.add(moment, Target::Part(part), Action::Stop(way, comeback));
+        self.add(
+            moment,
+            Target::ShardMember(member),
+            Action::Stop(way, comeback),
+        );
     }
 
-    /// Some servers stop once more meanwhile. Unless the outage `is_last`, one may stay away until the next outage.
+    /// Some servers stop once more meanwhile. One may stay away until the next outage, or for ever if the outage `is_last`.
     fn start_servers(&mut self, is_last: bool) {
-        let mut parts = self.shuffled_parts();
+        let mut members = self.shuffled_members();
         if !is_last && self.is_drawn(40) {
-            parts.pop();
+            members.pop();
         }
         let gaps: &[u64] = one_of(
             self.drawer.dice,
             &[&[10][..], &[10, 1500], &[10, 6000, 12_000]],
         );
-        for part in parts {
+        let mut loses_server = is_last && self.drawer.may_lose_server;
+        for member in members {
+            if loses_server && self.is_drawn(20) {
+                loses_server = false;
+                self.add(AT_ONCE, Target::ShardMember(member), Action::GiveUp);
+                continue;
+            }
             let moment = Moment::After(self.drawer.time(gaps));
-            self.add(moment, Target::Part(part), Action::Start);
-            if self.is_drawn(20) {
+            self.add(moment, Target::ShardMember(member), Action::Start);
+            let moment = Moment::After(self.drawer.time(&[5000]));
+            let has_switched = self.maybe_switch(moment);
+            if self.is_drawn(if has_switched || loses_server { 50 } else { 20 }) {
                 let moment = if self.is_drawn(50) {
                     Moment::IntoNextStep(self.drawer.time(&[1, 700, 2000]))
                 } else {
                     Moment::After(self.drawer.time(&[1500, 8000]))
                 };
-                let (victim, absence) = (
-                    self.drawer.index(self.parts + 1) % self.parts,
-                    self.drawer.length(),
-                );
+                let victim = self.drawer.index(self.members + 1) % self.members;
+                let absence =
+                    Some(self.drawer.length()).filter(|_| !std::mem::take(&mut loses_server));
                 self.stop(moment, victim, absence);
             }
         }

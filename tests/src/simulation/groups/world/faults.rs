@@ -25,7 +25,7 @@ impl World {
         let primary_of = |queue| history.primary_of(queue).unwrap_or(queue);
         match target {
             Target::Primary { queue } => primary_of(queue),
-            Target::Part(part) => self.cast[part],
+            Target::ShardMember(member) => self.shard_members[member],
             Target::Sentinel(number) => plan.servers.len() + number,
             Target::LastInLog => {
                 let name = story::last_in_log();
@@ -71,8 +71,9 @@ impl World {
             Action::ChangeLinks(links, route, length) => {
                 self.change_links(node, links, route, length)
             }
-            Action::Cast => self.cast.sort_by_key(|server| *server != node),
-            Action::Start => self.hasten_return(node),
+            Action::NumberShard => self.shard_members.sort_by_key(|server| *server != node),
+            Action::Start => self.change_return(node, Some(Duration::ZERO)),
+            Action::GiveUp => self.change_return(node, None),
             _ if self.absences.contains_key(&node) => {}
             // These need a server.
             Action::SlowCommand(_) | Action::Order(Order::Save | Order::Rewrite)

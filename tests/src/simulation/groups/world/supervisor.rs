@@ -7,7 +7,7 @@ use runtime::simulation::{Process, ProcessState};
 use super::{World, node_address};
 use crate::simulation::groups::clients::{operator, replacement};
 use crate::simulation::groups::events::{Return, Stop, Volume};
-use crate::simulation::groups::history::{Forgotten, Life, Time, Trouble};
+use crate::simulation::groups::history::{Life, PossibleLoss, Time, Trouble};
 use crate::simulation::groups::plan::{Layout, PORT, Persistence};
 use crate::simulation::groups::story;
 use crate::simulation::groups::violation::{Rule, Violation};
@@ -50,10 +50,10 @@ impl World {
         self.begin_absence(node, way, comeback);
     }
 
-    /// Lets a stopped node start as soon as its process has ended.
-    pub(super) fn hasten_return(&mut self, node: usize) {
+    /// Changes the time from the end of a stopped node's process until its next start.
+    pub(super) fn change_return(&mut self, node: usize, after: Option<Duration>) {
         if let Some(absence) = self.absences.get_mut(&node) {
-            absence.comeback.after = Some(Duration::ZERO);
+            absence.comeback.after = after;
         }
     }
 
@@ -86,12 +86,17 @@ impl World {
             }
             return Ok(());
         }
-        let ended = *absence.ended.get_or_insert(now);
-        if absence
-            .comeback
-            .after
-            .is_some_and(|after| now >= ended + after)
+        let (ended, after) = (*absence.ended.get_or_insert(now), absence.comeback.after);
+        let has_failed = matches!(process.state(), ProcessState::Exited(1..));
+        if has_failed
+            && absence.way != Stop::Kill
+            && !self.nodes[node].may_be_torn
+            && !self.had_full_disk(node)
         {
+            let name = self.shared.plan.name(node);
+            return Err(Rule::NoCrash.broken(format!("{name} has failed to stop cleanly")));
+        }
+        if after.is_some_and(|after| now >= ended + after) {
             self.restart(node, &process);
         }
         Ok(())
@@ -140,20 +145,20 @@ impl World {
         let server = self.shared.plan.servers.get(node);
         let forgotten = match server.map(|server| server.persistence) {
             // A Sentinel has no data.
-            None => Forgotten::Nothing,
+            None => PossibleLoss::Nothing,
             Some(_) if comeback.volume != Volume::Same || self.had_full_disk(node) => {
-                Forgotten::Anything
+                PossibleLoss::Anything
             }
-            Some(Persistence::Snapshots) if is_clean => Forgotten::Nothing,
-            Some(Persistence::Snapshots) if way != Stop::PowerCut => Forgotten::Unsaved,
+            Some(Persistence::Snapshots) if is_clean => PossibleLoss::Nothing,
             Some(Persistence::Aof(sync)) if way != Stop::PowerCut || sync == "always" => {
-                Forgotten::Nothing
+                PossibleLoss::Nothing
             }
-            Some(_) => Forgotten::Anything,
+            Some(Persistence::Snapshots | Persistence::Aof("everysec")) => PossibleLoss::Unsaved,
+            Some(_) => PossibleLoss::Anything,
         };
         let mut history = self.shared.history.borrow_mut();
         history.disturbances[disturbance].until = self.now();
-        if is_clean && forgotten == Forgotten::Nothing && comeback.volume != Volume::New {
+        if is_clean && forgotten == PossibleLoss::Nothing && comeback.volume != Volume::New {
             history.disturbances[disturbance].trouble = Trouble::CleanRestart;
         }
         drop(history);
@@ -175,7 +180,7 @@ impl World {
         }
     }
 
-    pub(super) fn start(&mut self, node: usize, forgotten: Forgotten) {
+    pub(super) fn start(&mut self, node: usize, forgotten: PossibleLoss) {
         let plan = &self.shared.plan;
         let mut history = self.shared.history.borrow_mut();
         let flags = match plan.servers.get(node) {
