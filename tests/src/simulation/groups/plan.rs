@@ -174,6 +174,8 @@ impl Plan {
             servers[2].is_eligible = false;
         }
         let has_plain_port = dice.below(4) == 0;
+        // Servers that load for seconds would seldom meet in an outage.
+        let slowest_key = if has_outages { 0 } else { 700 };
         let mut plan = Plan {
             seed,
             layout,
@@ -209,7 +211,7 @@ impl Plan {
             sync_delay_seconds: one_of(dice, &[0, 1, 5, 5]),
             has_short_periods: dice.below(2) == 0,
             save_period: Duration::from_secs(one_of(dice, &[2, 3600, 3600])),
-            key_time: Duration::from_millis(one_of(dice, &[0, 0, 200, 700])),
+            key_time: Duration::from_millis(one_of(dice, &[0, 0, 200, slowest_key])),
             timeout: Duration::from_millis(one_of(dice, &[1500, 3000, 5000])),
             sync_time: Duration::from_micros(one_of(dice, &[100, 2000, 30_000])),
             first_traffic: one_of(
