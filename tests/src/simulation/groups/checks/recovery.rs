@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use super::losses::AFTERMATH;
 use crate::simulation::groups::clients::worker::workers;
 use crate::simulation::groups::history::{Disturbance, History, Job, Outcome, Time, Trouble};
 use crate::simulation::groups::plan::Plan;
@@ -10,6 +9,8 @@ use crate::simulation::groups::violation::{Rule, Violation};
 
 /// Time that the servers get for each of the two checks. It is longer than `repl-timeout`, and than several attempts to fail over.
 pub(crate) const RECOVERY_TIME: Duration = Duration::from_secs(90);
+/// Time after its start in which a server has copied its primary and become a member.
+const ENLISTING: Duration = Duration::from_secs(15);
 
 /// Succeeds once a write that was sent after `since` has been acknowledged to each worker.
 pub(crate) fn accepts_writes(plan: &Plan, history: &History, since: Time) -> Result<(), Violation> {
@@ -91,13 +92,16 @@ pub(crate) fn needs_person(plan: &Plan, history: &History) -> bool {
                 .any(|one| one.node == server && one.until == Time::MAX)
         };
         let left = Vec::from_iter(shard.iter().copied().filter(|server| !is_lost(*server)));
-        // A server that was killed returns as a new member.
-        let has_lost_two_members = outages.iter().any(|one| {
-            let times = one.from..=one.until.saturating_add(AFTERMATH);
+        // A server that was killed returns as a new member. An acknowledged write shows that the group has got over earlier kills.
+        let writes = history.writes.iter().filter(|write| write.queue == queue);
+        let last_write = writes.filter_map(|write| write.outcome.time()).max();
+        let since = last_write.unwrap_or_default().saturating_sub(ENLISTING)..=Time::MAX;
+        let has_failed = |server: &&usize| {
             outages
                 .iter()
-                .any(|other| other.node != one.node && other.touches(&times))
-        });
+                .any(|one| one.node == **server && one.touches(&since))
+        };
+        let has_lost_two_members = shard.iter().filter(has_failed).count() >= 2;
         let can_lead = |server: &usize| {
             plan.servers[*server].is_eligible && !history.replaced.contains(server)
         };
