@@ -1,0 +1,147 @@
+//! Runs many seeds. That takes minutes without optimization, so `tests/run` does it in idle time.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use darter_tests::seeds::seeds;
+use darter_tests::simulation::groups::{Rule, runner};
+
+use super::PROGRAM;
+
+const SEEDS: u64 = 200;
+
+/// A fault of the product that is not mended yet.
+struct KnownFault {
+    cause: &'static str,
+    rule: Rule,
+    seeds: &'static [u64],
+}
+
+/// Seeds beyond [`SEEDS`] show rarer faults, and that their rules can fail.
+const KNOWN_FAULTS: &[KnownFault] = &[
+    KnownFault {
+        cause: "a replica of a cluster stands for election only if it has had a link to its primary since its start",
+        rule: Rule::AcceptsWrites,
+        seeds: &[26, 29, 32, 37, 134, 197],
+    },
+    KnownFault {
+        cause: "a replica of a cluster does not stand for election if its primary dies while it loads a full sync",
+        rule: Rule::AcceptsWrites,
+        seeds: &[2787],
+    },
+    KnownFault {
+        cause: "a group stays down while only a replica with priority 0 has its data",
+        rule: Rule::AcceptsWrites,
+        seeds: &[63, 145],
+    },
+    KnownFault {
+        cause: "switches by Sentinels that overlap with a restart leave two primaries",
+        rule: Rule::PlannedChange,
+        seeds: &[65],
+    },
+    KnownFault {
+        cause: "a primary trusts its AOF, however old it is",
+        rule: Rule::NoOlderData,
+        seeds: &[76, 157],
+    },
+    KnownFault {
+        cause: "SCAN on plain-port waits until the primary has had a write",
+        rule: Rule::OneAnswer,
+        seeds: &[127],
+    },
+    KnownFault {
+        cause: "a server without persistence loads the file of its last full sync",
+        rule: Rule::NoStaleCache,
+        seeds: &[255],
+    },
+    KnownFault {
+        cause: "Sentinels name the former primary for half a minute after FAILOVER",
+        rule: Rule::ShortPause,
+        seeds: &[759],
+    },
+    KnownFault {
+        cause: "FAILOVER ABORT can leave two primaries",
+        rule: Rule::Converges,
+        seeds: &[973],
+    },
+    KnownFault {
+        cause: "a primary that clients have emptied gives way to a stale replica after its restart",
+        rule: Rule::NewestTakesOver,
+        seeds: &[1080],
+    },
+    KnownFault {
+        cause: "a primary redirects clients to a replica that has not taken over yet",
+        rule: Rule::NoBouncing,
+        seeds: &[4525],
+    },
+    KnownFault {
+        cause: "CLUSTER FAILOVER takes a replica that waits for its full sync for caught up",
+        rule: Rule::PlannedChange,
+        seeds: &[22784],
+    },
+    KnownFault {
+        cause: "Sentinels promote a replica with older data than the primary that gives way",
+        rule: Rule::NewestTakesOver,
+        seeds: &[6524],
+    },
+    KnownFault {
+        cause: "plain-port delivers the sharded messages of two owners in any order",
+        rule: Rule::MessagesInOrder,
+        seeds: &[10306],
+    },
+    KnownFault {
+        cause: "plain-port resolves the `$` of XREAD only after a slot move",
+        rule: Rule::NoSkippedEntry,
+        seeds: &[12710],
+    },
+    KnownFault {
+        cause: "a slot move counts a replica that waits for its full sync",
+        rule: Rule::MoveKeepsCopies,
+        seeds: &[68328],
+    },
+];
+
+#[test]
+fn exactly_the_seeds_with_known_faults_break_a_rule() {
+    let mut known = BTreeMap::new();
+    for fault in KNOWN_FAULTS {
+        known.extend(fault.seeds.iter().map(|seed| (*seed, fault)));
+    }
+    let program = Path::new(PROGRAM);
+    let mut reports = runner::run_all(program, 0..SEEDS);
+    assert_eq!(reports.len() as u64, SEEDS);
+    reports.extend(
+        known
+            .range(SEEDS..)
+            .map(|(seed, _)| (*seed, runner::run(program, *seed, &[]))),
+    );
+    let surprises = reports.into_iter().filter_map(|(seed, report)| {
+        match (report.violation, known.get(&seed)) {
+            (None, None) => None,
+            (Some(violation), Some(fault)) if violation.rule == fault.rule => None,
+            (Some(violation), _) => Some(format!("seed {seed} breaks {violation}")),
+            (None, Some(fault)) => {
+                Some(format!("seed {seed} no longer shows that {}", fault.cause))
+            }
+        }
+    });
+    let surprises = Vec::from_iter(surprises).join("\n");
+    assert!(
+        surprises.is_empty(),
+        "{surprises}\n`{PROGRAM} SEED` prints the story of a seed"
+    );
+}
+
+#[test]
+#[ignore = "takes minutes; `SIM_FIRST` and `SIM_SEEDS` choose the seeds"]
+fn new_seeds_break_only_rules_with_known_faults() {
+    let reports = runner::run_all(Path::new(PROGRAM), seeds(SEEDS));
+    let surprises = Vec::from_iter(reports.into_iter().filter_map(|(seed, report)| {
+        let violation = report.violation?;
+        let is_known = KNOWN_FAULTS
+            .iter()
+            .any(|fault| fault.rule == violation.rule);
+        (!is_known).then(|| format!("seed {seed} breaks {violation}"))
+    }));
+    assert!(surprises.is_empty(), "{}", surprises.join("\n"));
+}
