@@ -10,6 +10,7 @@ use engine::command::table::CommandId;
 use engine::order::ShardId;
 use engine::order::block::Client;
 use runtime::net::ConnId;
+use storage::aof::state::Phase;
 use storage::snapshot::job::{Job, Purpose};
 
 /// The withheld place of a FLUSHALL, or of its EXEC or script, in a client's pipeline.
@@ -86,7 +87,7 @@ pub(crate) fn hold_reply_of_flush(
 ) {
     let settings = &core.context.settings;
     // With an AOF no start reads the snapshot, and during DEBUG PAUSE-CRON none is written.
-    if settings.snapshot.save.0.is_empty() || settings.append_only.appendonly || core.cron.paused {
+    if settings.snapshot.save.0.is_empty() || has_aof(&core.context) || core.cron.paused {
         return;
     }
     if connection.pipeline.withhold(client.place, flush) {
@@ -132,9 +133,7 @@ impl CoreSnapshots {
                 }
                 // With an AOF no start reads the snapshot, and repeated flushes would let no rewrite end.
                 Purpose::Rewrite
-                    if is_wanted
-                        && !context.settings.append_only.appendonly
-                        && !running.transfer.is_given_up() =>
+                    if is_wanted && !has_aof(context) && !running.transfer.is_given_up() =>
                 {
                     running.transfer.give_up();
                     storage.append_only.report().is_scheduled = true;
@@ -152,6 +151,12 @@ impl CoreSnapshots {
         self.save_after_flush(context);
         self.is_flush_queued || self.is_saving_flush
     }
+}
+
+/// True if the next start would load the AOF. An AOF that was just turned on does not exist until its first base is complete.
+fn has_aof(context: &CoreContext) -> bool {
+    context.settings.append_only.appendonly
+        && context.process.storage.append_only.phase() == Phase::On
 }
 
 fn save_flushed(core: &mut ServerCore) {
