@@ -213,6 +213,7 @@ impl Forwarder {
         };
         let mut client = self.clients.get_mut(first.client);
         let job = client.as_mut().and_then(|it| it.jobs.get(first.job));
+        let is_write_refused = job.as_ref().is_some_and(|job| job.writes);
         let goal = job.map(|job| job.goal.clone());
         if refusal == Refusal::Revoked {
             self.links.close_with_idle(id);
@@ -231,6 +232,8 @@ impl Forwarder {
                 continue;
             };
             match &refusal {
+                // The reason may concern only writes. After the same pause, the read could land behind that write each time.
+                Refusal::Later(_) if is_write_refused && !job.writes => agenda.add(client.id, now),
                 Refusal::Later(why) if goal.as_ref() == Some(&job.goal) => {
                     client.obstacle.clone_from(why);
                     agenda.add_retry(client.id, job.since, now);
