@@ -52,8 +52,6 @@ pub enum Kind {
     Sort,
     /// CLUSTERSCAN.
     Scan,
-    /// SYNC and PSYNC.
-    Sync,
 }
 
 static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| table().ids().map(kind).collect());
@@ -69,7 +67,6 @@ fn kind(command: CommandId) -> Kind {
         Some(Known::SwapDb) => Kind::SwapDb,
         _ if row.has(Traits::ENDS_MULTI) => Kind::EndOfMulti,
         _ if row.has(Traits::SORT_OPTIONS) => Kind::Sort,
-        _ if row.has(Traits::STARTS_SYNC) => Kind::Sync,
         _ if row.route() == Route::Publish && row.channels().is_some() => Kind::Publish,
         _ if row.channels() == Some(Channels::Published) => Kind::ShardPublish,
         _ if row.flags.contains(Flags::PUBSUB) && !row.keys.is_empty() => Kind::ShardSubscription,

@@ -27,10 +27,6 @@ pub struct View {
     pub me: Option<NodeId>,
     /// The cluster serves commands.
     pub is_ok: bool,
-    /// Replicas may copy this node. False while they may have data that it has lost in a restart.
-    pub may_be_copied: bool,
-    /// This primary has restarted with less data than a replica has, and waits to be replaced.
-    pub is_yielding: bool,
     /// Id of the primary whose data this node copies; None on a primary.
     pub replica_of: Option<NodeId>,
     /// Slots that this node serves as their owner.
@@ -65,8 +61,6 @@ impl View {
         View {
             me: None,
             is_ok: false,
-            may_be_copied: false,
-            is_yielding: false,
             replica_of: None,
             mine: SlotSet::default(),
             claiming: SlotSet::default(),

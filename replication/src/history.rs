@@ -1,4 +1,4 @@
-//! The replication history of a server's data: its ID, its offset, and the former history that it continues.
+//! The replication history of a server's data: its ID, its offset, the former history that it continues, and its version.
 //!
 //! ```text
 //!   former ID ────────────────┐ 4711            a replica may continue if it is at most at 4711 of the former
@@ -9,8 +9,11 @@
 //! - The data is the result of the current history up to `offset`.
 //! - Up to the end of the former history, both histories are the same.
 
-use crate::id::ReplicationId;
+use engine::time::UnixMillis;
+
+use crate::id::{GroupMark, ReplicationId};
 use crate::offset::ReplicationOffset;
+use crate::version::{Counter, DataVersion, LastWrite};
 
 /// The former history, and the offset at which the current one branched off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,14 +22,6 @@ pub struct Former {
     pub id: ReplicationId,
     /// Offset up to which both histories are the same.
     pub end: ReplicationOffset,
-}
-
-impl Former {
-    /// The end of a snapshot that has stored no position.
-    pub const NONE: Former = Former {
-        id: ReplicationId::NONE,
-        end: ReplicationOffset(0),
-    };
 }
 
 /// Answer to a replica that requests a partial resync.
@@ -44,6 +39,11 @@ pub struct History {
     id: ReplicationId,
     offset: ReplicationOffset,
     former: Option<Former>,
+    /// None on a server that belongs to no Sentinel's group and no cluster, and so keeps no version.
+    group: Option<GroupMark>,
+    counter: Counter,
+    /// The latest term that other servers have reported.
+    heard_term: u64,
 }
 
 impl History {
@@ -53,6 +53,9 @@ impl History {
             id,
             offset: ReplicationOffset::default(),
             former: None,
+            group: None,
+            counter: Counter::default(),
+            heard_term: 0,
         }
     }
 
@@ -88,18 +91,20 @@ impl History {
 
     /// Takes over the history of a primary after a full resync. The old histories are forgotten.
     pub fn replace(&mut self, id: ReplicationId, offset: ReplicationOffset) {
-        *self = History {
-            id,
-            offset,
-            former: None,
-        };
+        (self.id, self.offset, self.former) = (id, offset, None);
     }
 
     /// Handles a new ID that the primary sent with +CONTINUE: the old one becomes the former history.
     pub fn renamed(&mut self, id: ReplicationId) {
-        if id != self.id {
-            self.branch(id);
+        if id == self.id {
+            return;
         }
+        // Only the IDs of Darter show their descent. Another server begins no term, so its writes must not count in the last one.
+        if !id.is_later_than(self.id) {
+            self.counter.version.last_write = None;
+            self.counter.is_running = true;
+        }
+        self.branch(id);
     }
 
     /// Restores the history that a snapshot file recorded. Replicas of that history may continue, while this server starts one
@@ -132,6 +137,77 @@ impl History {
     }
 }
 
+/// The version of the data; see [`crate::version`].
+impl History {
+    /// Makes this server keep a version. Terms that it begins from now on belong to `group`.
+    pub fn join(&mut self, group: GroupMark) {
+        self.group = Some(group);
+    }
+
+    /// None on a server that keeps no version.
+    #[inline]
+    pub fn counter(&self) -> Option<Counter> {
+        self.group.map(|_| self.counter)
+    }
+
+    /// None on a server that keeps no version.
+    pub fn version(&self) -> Option<DataVersion> {
+        self.counter().map(|counter| counter.version)
+    }
+
+    /// Takes over the counter of a loaded file, or of the primary.
+    pub fn set_counter(&mut self, counter: Counter) {
+        self.note_term_of(&self.counter.version.clone());
+        self.counter = counter;
+    }
+
+    /// Lets the version stand still until the next term, as this server begins to be a primary.
+    pub fn stop_counting(&mut self) {
+        self.counter.is_running = false;
+    }
+
+    /// Makes sure that this server's next term is later than that of `version`, whatever the clocks say.
+    pub fn note_term_of(&mut self, version: &DataVersion) {
+        let term = version.last_write.map_or(0, |last| last.term);
+        self.heard_term = self.heard_term.max(term);
+    }
+
+    /// Begins a term of this primary. Returns false if one is running, or if this server keeps no version.
+    pub fn begin_term(&mut self, now: UnixMillis) -> bool {
+        let Some(group) = self.group.filter(|_| !self.counter.is_running) else {
+            return false;
+        };
+        self.note_term_of(&self.counter.version.clone());
+        let term = self
+            .heard_term
+            .saturating_add(1)
+            .max(now.0.try_into().unwrap_or(0));
+        let origin = match self.counter.version.last_write {
+            Some(last) if last.group != group => Some(last.mark()),
+            last => last.and_then(|last| last.origin),
+        };
+        self.counter.version.last_write = Some(LastWrite {
+            group,
+            term,
+            number: 0,
+            origin,
+        });
+        self.counter.version.estimate.has_data = true;
+        self.counter.is_running = true;
+        true
+    }
+
+    /// Counts writes, whose stream ends `unadded_bytes` beyond the offset.
+    pub fn count_writes(&mut self, writes: u64, unadded_bytes: usize) {
+        if self.counter.is_running && writes > 0 {
+            self.counter.count(writes);
+            let estimate = &mut self.counter.version.estimate;
+            (estimate.history, estimate.offset) =
+                (Some(self.id), Some(self.offset + unadded_bytes));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -142,6 +218,60 @@ mod tests {
 
     fn at(offset: u64) -> ReplicationOffset {
         ReplicationOffset(offset)
+    }
+
+    fn written(now: i64, writes: u64) -> History {
+        let mut history = History::new(id(1));
+        history.join(GroupMark::of(b"group"));
+        assert!(history.begin_term(UnixMillis(now)));
+        history.count_writes(writes, 0);
+        history
+    }
+
+    #[test]
+    fn the_version_stands_still_between_terms() {
+        let mut history = written(100, 5);
+        let before = history.version().unwrap();
+        history.stop_counting();
+        history.count_writes(3, 0);
+        assert_eq!(history.version(), Some(before));
+        assert!(history.begin_term(UnixMillis(200)) && !history.begin_term(UnixMillis(300)));
+        assert!(history.version().unwrap().is_newer_than(&before));
+    }
+
+    #[test]
+    fn a_term_follows_all_known_ones_even_if_the_clock_is_behind() {
+        let (mut history, other) = (written(100, 5), written(900, 5).version().unwrap());
+        history.stop_counting();
+        history.note_term_of(&other);
+        history.begin_term(UnixMillis(50));
+        assert!(history.version().unwrap().is_newer_than(&other));
+    }
+
+    #[test]
+    fn writes_to_imported_data_are_newer_than_the_import_in_each_later_term() {
+        let of_redis = crate::version::adapter::of_snapshot(None, None, true);
+        for imported in [of_redis, written(100, 5).counter().unwrap()] {
+            let mut history = History::new(id(1));
+            history.join(GroupMark::of(b"importer"));
+            history.set_counter(imported);
+            for now in [200, 300] {
+                history.stop_counting();
+                history.begin_term(UnixMillis(now));
+                let version = history.version().unwrap();
+                assert!(version.is_newer_than(&imported.version));
+                assert!(!version.is_newer_than(&written(100, 6).version().unwrap()));
+            }
+        }
+    }
+
+    #[test]
+    fn the_count_ends_when_a_redis_continues_the_history() {
+        for (next, is_counted) in [(id(2).after(id(1)), true), (id(2), false)] {
+            let mut history = written(100, 5);
+            history.renamed(next);
+            assert_eq!(history.version().unwrap().last_write.is_some(), is_counted);
+        }
     }
 
     #[test]

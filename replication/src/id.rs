@@ -19,7 +19,8 @@ const GENERATION: Range<usize> = 16..20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ReplicationId(Id);
 
-/// First digits of the IDs that the servers of a Sentinel's group create. They tell its data from that of strangers.
+/// Short name of a Sentinel's group or of a cluster's shard, which tells its data from that of strangers. The IDs that the
+/// servers of a Sentinel's group create begin with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupMark([u8; MARK_DIGITS]);
 
@@ -31,6 +32,20 @@ impl GroupMark {
         let text = format!("{:08x}", name.iter().fold(0x811c_9dc5, step));
         digits.copy_from_slice(text.as_bytes());
         GroupMark(digits)
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let digits: [u8; MARK_DIGITS] = text.as_bytes().try_into().ok()?;
+        digits
+            .iter()
+            .all(u8::is_ascii_hexdigit)
+            .then_some(GroupMark(digits))
+    }
+}
+
+impl fmt::Display for GroupMark {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.escape_ascii().fmt(formatter)
     }
 }
 
@@ -69,23 +84,11 @@ impl ReplicationId {
         self
     }
 
-    /// This ID with the descent of `other`, so that it is neither earlier nor later.
-    pub fn beside(mut self, other: ReplicationId) -> Self {
-        self.0.0[FAMILY].copy_from_slice(&other.0.0[FAMILY]);
-        self.0.0[GENERATION].copy_from_slice(&other.0.0[GENERATION]);
-        self
-    }
-
-    /// True if both histories have one origin, so that their offsets count from the same start.
-    pub fn is_related_to(&self, other: ReplicationId) -> bool {
-        self.0.0[FAMILY] == other.0.0[FAMILY]
-    }
-
     /// True if both histories have one origin, and more restarts and failovers have led to this one.
     pub fn is_later_than(&self, other: ReplicationId) -> bool {
         let generations = self.generation().zip(other.generation());
         let distance = generations.map_or(0, |(own, other)| own.wrapping_sub(other));
-        self.is_related_to(other) && (1..=u16::MAX / 2).contains(&distance)
+        self.0.0[FAMILY] == other.0.0[FAMILY] && (1..=u16::MAX / 2).contains(&distance)
     }
 
     fn generation(&self) -> Option<u16> {

@@ -3,10 +3,13 @@
 //! ```text
 //!   repl-stream-db: database selected in the stream   repl-id: replication ID   repl-offset: length of the stream so far
 //!   darter-origin: with `replicas-before-reply`, the group and term of the data
+//!   darter-data-version: in a Sentinel's group or a cluster, the version of the data
 //! ```
 
 use crate::members::Origin;
 use crate::members::stored::Note;
+use crate::primary::ResyncRequest;
+use crate::version::{Counter, adapter};
 use crate::{ReplicationId, ReplicationOffset};
 use engine::shard::DbIndex;
 use std::sync::Arc;
@@ -54,6 +57,7 @@ pub struct Read {
     offset: Option<u64>,
     db: Option<u32>,
     origin: Option<Arc<Origin>>,
+    counter: Option<Counter>,
 }
 
 impl Read {
@@ -64,6 +68,7 @@ impl Read {
             b"repl-id" => self.id = ReplicationId::parse(text.as_bytes()),
             b"repl-offset" => self.offset = text.parse().ok(),
             b"darter-origin" => self.origin = text.parse().ok().map(Arc::new),
+            _ if name == Counter::AUX_FIELD.as_bytes() => self.counter = Counter::parse(text),
             _ => {}
         }
     }
@@ -76,6 +81,23 @@ impl Read {
             db: self.db(),
             origin: self.origin.clone(),
         })
+    }
+
+    /// The version of the snapshot's data. `announced` is the position that a primary has named for the snapshot of a full sync.
+    pub fn counter(&self, announced: Option<ResyncRequest>, has_keys: bool) -> Counter {
+        let stored = self
+            .id
+            .zip(self.offset)
+            .map(|(history, offset)| ResyncRequest {
+                history,
+                offset: ReplicationOffset(offset),
+            });
+        adapter::of_snapshot(self.counter, announced.or(stored), has_keys)
+    }
+
+    /// The counter in the header, if the snapshot's writer has kept one.
+    pub fn stored_counter(&self) -> Option<Counter> {
+        self.counter
     }
 
     /// The selected database; database 0 if the field is missing.

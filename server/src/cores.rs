@@ -12,6 +12,7 @@ use engine::order::ShardId;
 use launch::Ended;
 use launch::listeners::sockets::Opened;
 use parking_lot::Mutex;
+use replication::id::GroupMark;
 use runtime::event_loop::{Backend, CoreHandles, CoreSpec, run_cores};
 use runtime::lending::Peers;
 use runtime::mesh::{MonotonicClock, mesh};
@@ -66,6 +67,10 @@ impl RunningCores {
     ) -> Result<(Self, StoredData), Ended> {
         let spec = core_spec(process.threads.cores, settings)?;
         process.replication.following.set_starting(true);
+        if process.cluster.is_some() {
+            // The bus names the shard before this node accepts a write.
+            process.replication.keep_version(GroupMark::of(b""));
+        }
         process.balance.start(process, settings);
         process.threads.set_waker(leaked(&spec, Waker::notify));
         http::start(process, settings)?;
@@ -139,7 +144,6 @@ impl StoredData {
     /// # Errors
     /// As [`Recovery::run`].
     pub fn load(self, process: &Arc<Process>, settings: &Settings) -> Result<(), Ended> {
-        let is_from_log = matches!(self.recovery, Recovery::Log(_));
         let loaded = self.recovery.run(&process.loader(settings), self.member);
         loaded.map_err(|why| match process.storage.loading.input().file {
             Some(file) => Ended::BadFile { file, why },
@@ -148,7 +152,7 @@ impl StoredData {
         })?;
         process.replication.following.set_starting(false);
         if let Some(bus) = &process.cluster {
-            bus.check_loaded_keys(&process.threads, is_from_log);
+            bus.check_loaded_keys(&process.threads);
         }
         Ok(())
     }

@@ -1,9 +1,9 @@
 //! Choice of the replica that becomes the primary. Each rule that excludes a replica is an [`Obstacle`]; [`Group::rank`] orders the others.
 
+use replication::version::Comparison;
 use std::cmp::Reverse;
 use std::fmt;
 
-use replication::ReplicationId;
 use replication::members::{GIVE_UP, Report, Unelectable};
 
 use super::context::Context;
@@ -33,9 +33,7 @@ pub(super) enum Obstacle {
     Alias,
     /// A server outside of the group has its address, or has given it its data.
     Stranger,
-    /// The primary has restarted without its data, and this replica has none either.
-    Empty,
-    /// It has copied the older data with which the primary has restarted, and another replica has newer data.
+    /// The primary has restarted with older data than another replica has, and this replica has no newer data either.
     Outdated,
     /// It may lack many writes. The primary has this time left to return.
     Stale(i64),
@@ -55,8 +53,10 @@ impl fmt::Display for Obstacle {
             Obstacle::Silent(for_) => write!(f, "no valid reply for {} s", seconds(for_)),
             Obstacle::Alias => write!(f, "it is the primary under another address"),
             Obstacle::Stranger => write!(f, "its data is not that of the group"),
-            Obstacle::Empty => write!(f, "it has no data, unlike another replica"),
-            Obstacle::Outdated => write!(f, "it has copied the primary's older data"),
+            Obstacle::Outdated => write!(
+                f,
+                "it has no newer data than the primary, unlike another replica"
+            ),
             Obstacle::Stale(left) => write!(
                 f,
                 "it may lack many writes, so the primary gets {} s to return. SENTINEL FAILOVER promotes it now",
@@ -111,7 +111,6 @@ impl Group {
         }
         let electable = self.electable(cx);
         let obstacle = |one: &Server| match (self.obstacle(one, cx), electable) {
-            (None, Electable::Any) if purpose == Purpose::Automatic => self.staleness(one, cx),
             (Some(obstacle), Electable::Any | Electable::Members) => Some(obstacle),
             // The age of its data is known exactly, so the time without a link does not matter.
             (None | Some(Obstacle::LinkDown(..)), _) => match electable {
@@ -122,15 +121,19 @@ impl Group {
         };
         let obstacles = self.replicas.iter().map(|one| (one, obstacle(one)));
         let suitable = obstacles.clone().filter(|(_, obstacle)| obstacle.is_none());
-        let best = suitable
-            .map(|(one, _)| one)
-            .filter(|one| is_candidate(one))
-            .min_by_key(|one| self.rank(one));
-        best.map(|best| best.id).ok_or_else(|| {
-            obstacles
-                .filter_map(|(one, obstacle)| Some((one.id, obstacle?)))
-                .collect()
-        })
+        let suitable = Vec::from_iter(suitable.map(|(one, _)| one).filter(|one| is_candidate(one)));
+        let best = suitable.iter().min_by_key(|one| self.rank(one, &suitable));
+        let may_wait = purpose == Purpose::Automatic && matches!(electable, Electable::Any);
+        // If the best replica has to wait, a worse one must not use that time.
+        let delay = best
+            .filter(|_| may_wait)
+            .and_then(|best| Some((best.id, self.staleness(best, cx)?)));
+        best.filter(|_| delay.is_none())
+            .map(|best| best.id)
+            .ok_or_else(|| {
+                let obstacles = obstacles.filter_map(|(one, obstacle)| Some((one.id, obstacle?)));
+                obstacles.chain(delay).collect()
+            })
     }
 
     /// Replicas that the members of this group would elect.
@@ -160,7 +163,7 @@ impl Group {
     /// The replica that has the role of the primary already, because that follows it now: another Sentinel has switched them, and
     /// perhaps ended before it could announce this. Or the primary has lost one of two addresses. Any other choice would lose
     /// writes.
-    fn successor(&self, cx: &Context) -> Option<ServerId> {
+    pub(super) fn successor(&self, cx: &Context) -> Option<ServerId> {
         let follows = self.primary.follows();
         let follows = follows.filter(|_| self.primary.role == Role::Replica);
         let mut replicas = self.replicas.iter();
@@ -200,7 +203,6 @@ impl Group {
             true => i64::MAX,
             false => link_allowed.saturating_add(self.time_without_primary(cx)),
         };
-        let is_empty = replica.has_keys == Some(false) && self.listed(replica.id, cx).is_none();
         let silent = cx.age(replica.link.valid());
         let info_age = replica.info.as_ref().map(|info| cx.age(info.at));
         Some(match info_age {
@@ -215,25 +217,25 @@ impl Group {
             Some(_) if replica.link_down > link_allowed => {
                 Obstacle::LinkDown(replica.link_down, link_allowed)
             }
-            Some(_) if self.primary.is_outdated && is_empty => Obstacle::Empty,
-            Some(_) if self.has_copied_older_data(replica) => Obstacle::Outdated,
+            Some(_) if self.yields_to_another(replica, cx) => Obstacle::Outdated,
             Some(_) => return None,
         })
     }
 
-    /// True if this replica follows the history that an outdated primary has begun at its restart. Its offset says nothing then:
-    /// heartbeats and expiries may have raised it beyond that of the replica with the newer data.
-    fn has_copied_older_data(&self, replica: &Server) -> bool {
+    /// True if the primary waits to be replaced, but not by this replica.
+    fn yields_to_another(&self, replica: &Server, cx: &Context) -> bool {
         let primary = &self.primary;
-        // Only a running primary withdraws its report when the other replica is gone.
-        let is_outdated = primary.is_outdated && primary.link.is_connected();
-        // After a start from its AOF a replica has a history of its own.
-        let stored = replica.aof_position.map(|position| position.history);
-        let is_followed = |history: &str| {
-            replica.history.as_deref() == Some(history)
-                || stored.is_some_and(|id| id.as_str() == history)
+        let is_newer = match replica.version.zip(primary.version) {
+            Some((own, primarys)) => own.is_newer_than(&primarys),
+            // The primary lists the replicas with newer data, but perhaps under addresses that this Sentinel can't use.
+            None => {
+                let is_copy = replica.history.is_some() && replica.history == primary.history;
+                !is_copy
+                    && (replica.has_keys != Some(false) || self.listed(replica.id, cx).is_some())
+            }
         };
-        is_outdated && primary.history.as_deref().is_some_and(is_followed)
+        // Only a running primary withdraws its report when the other replica is gone.
+        primary.is_outdated && primary.link.is_connected() && !is_newer
     }
 
     /// True if the promotion of this replica could discard many writes that the primary has in its files.
@@ -242,12 +244,31 @@ impl Group {
         let lacks_all = replica.is_blank() && primary.has_keys == Some(true);
         // An absence must not favour a replica that has even less.
         let has_no_more = |one: &Server| {
-            let is_trusted = one.absence.is_none() && !one.is_stale && !one.is_blank();
+            let has_had_link = one.link_down >= 0;
+            let is_trusted =
+                has_had_link && one.absence.is_none() && !one.is_stale && !one.is_blank();
             let is_rival = is_trusted && !one.down.is_down && one.priority != 0;
-            is_rival && one.history == replica.history && one.offset <= replica.offset
+            let has_versions = one.version.and(replica.version).is_some();
+            let is_comparable = has_versions || !replica.is_stale && one.history == replica.history;
+            is_rival
+                && is_comparable
+                && matches!(one.compare(replica), Comparison::Older | Comparison::Same)
         };
-        let has_missed = replica.absence.is_some() && !self.replicas.iter().any(has_no_more);
-        !primary.is_outdated && (replica.is_stale || has_missed || lacks_all)
+        let may_have_missed = match replica.version.zip(primary.version) {
+            // The primary's last report is from the last second in which it was reachable.
+            Some((own, last_seen))
+                if matches!(
+                    own.compare(&last_seen),
+                    Comparison::Same | Comparison::Newer
+                ) =>
+            {
+                false
+            }
+            Some(_) if replica.link_down < 0 => true,
+            _ => replica.absence.is_some() || replica.is_stale,
+        };
+        let has_missed = may_have_missed && !self.replicas.iter().any(has_no_more);
+        !primary.is_outdated && (has_missed || lacks_all)
     }
 
     /// Delays the promotion of a stale replica by the failover timeout. After a power cut, the primary often returns soon after it.
@@ -258,26 +279,19 @@ impl Group {
         (self.is_stale(replica) && may_return && left > 0).then_some(Obstacle::Stale(left))
     }
 
-    /// The offset of the AOF from which a replica has restarted, if it is comparable with the offsets of the primary's history. A
-    /// primary that has lost all data has lost that history, too. Any AOF counts then, but not against a replica that has kept running.
-    fn aof_offset(&self, replica: &Server) -> Option<u64> {
-        let position = replica.aof_position?;
-        let has_lost_all = self.primary.is_outdated && self.primary.has_keys == Some(false);
-        let has_kept_running =
-            |one: &Server| !one.down.is_down && one.link_down >= 0 && one.has_keys == Some(true);
-        let counts_anyway = has_lost_all && !self.replicas.iter().any(has_kept_running);
-        let history = ReplicationId::parse(self.primary.history.as_ref()?.as_bytes())?;
-        (counts_anyway || position.history.is_related_to(history)).then_some(position.offset.0)
-    }
-
-    /// Order of suitable replicas, the best one first: not blank, not stale, lowest priority, most data, smallest run id.
-    fn rank(&self, replica: &Server) -> impl Ord + use<> {
+    /// Order of the `suitable` replicas, the best one first: not blank, not stale, lowest priority, newest data, highest offset,
+    /// smallest run id.
+    fn rank(&self, replica: &Server, suitable: &[&Server]) -> impl Ord + use<> {
+        let newer = suitable
+            .iter()
+            .filter(|other| other.compare(replica) == Comparison::Newer);
         let run_id = replica.run_id.as_ref().map(|id| id.to_ascii_lowercase());
         (
             replica.is_blank(),
             self.is_stale(replica),
             replica.priority,
-            Reverse(replica.offset.max(self.aof_offset(replica).unwrap_or(0))),
+            newer.count(),
+            Reverse(replica.offset),
             run_id.is_none(),
             run_id,
         )

@@ -45,7 +45,7 @@ pub(super) const SAVE_TIMEOUT: i64 = 2000;
 /// Reason of a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// The primary is down.
+    /// The primary is down, or follows one of its replicas.
     Automatic,
     /// A client sent `SENTINEL FAILOVER`.
     Forced,
@@ -154,9 +154,9 @@ impl Failover {
 }
 
 impl Group {
-    /// Starts a failover of a primary that is objectively down, unless a reason speaks against it.
+    /// Starts a failover of a primary that is objectively down or has handed its role over, unless a reason speaks against it.
     pub(super) fn start_failover_if_due(&mut self, cx: &mut Context) {
-        if self.o_down.is_down && self.may_start_failover(cx) {
+        if (self.o_down.is_down || self.has_handed_over(cx)) && self.may_start_failover(cx) {
             self.start_failover(Purpose::Automatic, cx);
         }
     }
@@ -245,7 +245,9 @@ impl Group {
     /// True if the primary has recovered before another server got its role.
     fn is_needless(&self, cx: &mut Context) -> bool {
         let purpose = self.failover.as_ref().map(|failover| failover.purpose);
-        let is_needless = purpose == Some(Purpose::Automatic) && !self.primary.down.is_down;
+        let is_needless = purpose == Some(Purpose::Automatic)
+            && !self.primary.down.is_down
+            && !self.has_handed_over(cx);
         if is_needless {
             let line = format!(
                 "{}: the primary answers again, so it keeps its role",

@@ -168,17 +168,14 @@ impl Group {
                 server.link.close(cx);
             }
         }
-        // A replica that has moved shows up in the list of the primary only.
-        let lacks_replica = self
-            .replicas
-            .iter()
-            .any(|one| !one.responds(cx) || !one.link.is_connected());
-        let primary = (&mut self.primary, Role::Primary, lacks_replica);
+        let lacks_replica = self.primary.online.len() < self.replicas.len();
+        // Only the primary's INFO shows a FAILOVER, a replica that has moved, and the writes that an unlinked replica misses.
+        let primary = (&mut self.primary, Role::Primary, true);
         let replicas = self
             .replicas
             .iter_mut()
             .chain(&mut self.unconfirmed)
-            .map(|one| (one, Role::Replica, is_urgent));
+            .map(|one| (one, Role::Replica, is_urgent || lacks_replica));
         for (server, role, is_urgent) in std::iter::once(primary).chain(replicas) {
             let period = info_period(server, role, is_urgent, cx);
             server.keep(&self.name, &self.access, down_after, period, cx);

@@ -21,6 +21,8 @@ const LONGEST: i64 = 10_000;
 const LONGEST_PREFERENCE: i64 = 3000;
 /// Longest wait for a report of the primary, in milliseconds.
 const LONGEST_REPORT: i64 = 5000;
+/// Time in milliseconds in which the leader of a planned switch announces its result.
+const ANNOUNCEMENT: i64 = 300;
 /// Additional time for replies, in milliseconds.
 const MARGIN: i64 = 2000;
 /// Parts of the errors with which a server refuses FAILOVER during and after another one.
@@ -34,6 +36,13 @@ impl Group {
         let primary = &self.primary;
         let is_demoted = primary.role == Role::Replica && cx.age(primary.role_since) <= LONGEST;
         !primary.down.is_down && (primary.hands_over || is_demoted)
+    }
+
+    /// True if the primary follows one of its replicas, as after a client's FAILOVER, and no Sentinel has announced that.
+    pub(super) fn has_handed_over(&self, cx: &Context) -> bool {
+        let primary = &self.primary;
+        let is_demoted = primary.role == Role::Replica && !primary.hands_over;
+        is_demoted && cx.age(primary.role_since) >= ANNOUNCEMENT && self.successor(cx).is_some()
     }
 
     /// Ends a planned switch. Promoting a second replica would discard the writes of the first.

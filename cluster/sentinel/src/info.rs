@@ -3,8 +3,8 @@
 //! Invariant: any bytes have a result. Lines that are missing, cut off or malformed leave their field empty.
 
 use data::resp::info::{fields, replicas};
+use replication::DataVersion;
 use replication::members::Report;
-use replication::restart::AofPosition;
 
 /// Role that a server reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,8 +41,8 @@ pub(super) struct Info {
     pub(super) link_down_seconds: Option<i64>,
     pub(super) priority: Option<i64>,
     pub(super) offset: Option<u64>,
-    /// Position of the data that a replica has loaded from its AOF. It has no offset until its next full sync.
-    pub(super) aof_position: Option<AofPosition>,
+    /// None for a server that keeps no version of its data.
+    pub(super) version: Option<DataVersion>,
     /// End of the stream of a primary.
     pub(super) written: Option<u64>,
     pub(super) is_announced: Option<bool>,
@@ -102,7 +102,7 @@ impl Info {
             "slave_priority" => self.priority = value.parse().ok(),
             // A replica without data reports -1.
             "slave_repl_offset" => self.offset = Some(value.parse().unwrap_or(0)),
-            "slave_aof_position" => self.aof_position = AofPosition::parse(value),
+            "data_version" => self.version = DataVersion::parse(value),
             "master_repl_offset" => self.written = value.parse().ok(),
             "replica_announced" => self.is_announced = Some(value != "0"),
             "master_failover_state" => self.hands_over = Some(value != "no-failover"),

@@ -9,6 +9,9 @@ use super::link::{Link, Pong, Request};
 use super::notice;
 use super::server::{Absence, Changes, Server, ServerId};
 
+/// Time in milliseconds without a link after which a replica is not merely reconnecting.
+const LONG_INTERRUPTION: i64 = 3000;
+
 impl Group {
     /// Handles a reply to INFO.
     pub(super) fn take_info(&mut self, id: ServerId, text: &[u8], cx: &mut Context) {
@@ -44,7 +47,14 @@ impl Group {
         if cx.tilt.is_active() {
             return;
         }
+        if is_primary && role == Role::Replica {
+            // One of them may have taken over.
+            for replica in &mut self.replicas {
+                replica.request_news(&self.access, cx);
+            }
+        }
         if is_primary {
+            self.note_missed_writes(cx);
             return self.end_stuck_handover(cx);
         }
         match role {
@@ -59,6 +69,28 @@ impl Group {
     pub(super) fn follows_primary(&self, server: &Server, cx: &Context) -> bool {
         let follows = server.follows().filter(|_| server.role == Role::Replica);
         follows.is_some_and(|it| cx.names.leads_to(&it, self.current_address()))
+    }
+
+    /// Records which running replicas have had no link for some time, while the primary has gone on writing.
+    fn note_missed_writes(&mut self, cx: &Context) {
+        let primary = &self.primary;
+        if primary.role != Role::Primary || primary.is_outdated {
+            return;
+        }
+        for replica in &mut self.replicas {
+            let is_current = replica
+                .info
+                .as_ref()
+                .is_some_and(|info| cx.age(info.at) <= LONG_INTERRUPTION);
+            let lacks_writes = match primary.version.zip(replica.version) {
+                Some((primarys, own)) => primarys.is_newer_than(&own),
+                None => replica.offset < primary.written,
+            };
+            if is_current && replica.link_down >= LONG_INTERRUPTION && lacks_writes {
+                let (history, written) = (replica.history.clone(), primary.written);
+                replica.absence = Some(Absence { history, written });
+            }
+        }
     }
 
     /// A replica is no longer stale once it has had a link to the primary, and has the writes that it has missed.

@@ -1,8 +1,9 @@
 //! State of a monitored server: a primary or replica, as it reports itself.
 
 use data::time::SteadyMillis;
+use replication::DataVersion;
 use replication::members::Report;
-use replication::restart::AofPosition;
+use replication::version::{Comparison, adapter};
 
 use super::access::Access;
 use super::address::Address;
@@ -109,8 +110,8 @@ pub(super) struct Server {
     pub(super) link_down: i64,
     pub(super) priority: i64,
     pub(super) offset: u64,
-    /// Position of the data that a replica has loaded from its AOF. It has no offset until its next full sync.
-    pub(super) aof_position: Option<AofPosition>,
+    /// None for a server that keeps no version of its data.
+    pub(super) version: Option<DataVersion>,
     /// End of the stream of a primary.
     pub(super) written: u64,
     /// Set until this replica has the writes that it has missed.
@@ -178,7 +179,7 @@ impl Server {
             link_down: 0,
             priority: DEFAULT_PRIORITY,
             offset: 0,
-            aof_position: None,
+            version: None,
             written: 0,
             absence: None,
             is_announced: true,
@@ -283,7 +284,7 @@ impl Server {
         self.member.clone_from(&info.member);
         self.listed.clone_from(&info.replicas);
         self.online.clone_from(&info.online);
-        self.is_loading = info.is_loading;
+        (self.is_loading, self.version) = (info.is_loading, info.version);
         self.written = info.written.unwrap_or(self.written);
         if role == Role::Replica {
             self.record_replication(info, has_new_role, now);
@@ -306,7 +307,6 @@ impl Server {
         self.is_link_up = info.is_link_up.unwrap_or(self.is_link_up);
         self.priority = info.priority.unwrap_or(self.priority);
         self.offset = info.offset.unwrap_or(self.offset);
-        self.aof_position = info.aof_position;
         self.is_announced = info.is_announced.unwrap_or(self.is_announced);
     }
 
@@ -319,9 +319,24 @@ impl Server {
                 .is_some_and(|info| info.link == self.link.id())
     }
 
-    /// True if this replica has neither keys nor a link since its start.
+    /// True if this replica has had neither data nor a link since its start.
     pub(super) fn is_blank(&self) -> bool {
-        self.has_keys == Some(false) && self.link_down < 0
+        let lacks_keys = self.has_keys == Some(false);
+        self.version
+            .map_or(lacks_keys, |version| version.is_blank())
+            && self.link_down < 0
+    }
+
+    /// The relation of this replica's data to that of another replica.
+    pub(super) fn compare(&self, other: &Server) -> Comparison {
+        let by_offsets = || {
+            (
+                adapter::of_offset(self.offset),
+                adapter::of_offset(other.offset),
+            )
+        };
+        let (own, others) = self.version.zip(other.version).unwrap_or_else(by_offsets);
+        own.compare(&others)
     }
 
     /// True if the server is not down, and no reply to PING is overdue.

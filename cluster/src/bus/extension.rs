@@ -17,6 +17,7 @@
 //!           move: imports 8, node 40, slots 2048
 //!   0x4455  note about an atomic move, see note.rs    likewise
 //!   0x4456  report of a member, ends with a zero      likewise
+//!   0x4457  report on the data, ends with a zero      likewise; see nodes/data_report.rs
 //!   0x4460  records about members, end with a zero    likewise; see nodes/member_records.rs
 //! ```
 //!
@@ -26,7 +27,9 @@ use super::bytes::{Reader, put_text, until_zero};
 use super::message::MessageFault;
 use super::note::Note;
 use crate::definitions::Summary;
-use crate::nodes::{ClientEndpoint, GroupId, HostName, MemberRecords, NodeId, NodeName};
+use crate::nodes::{
+    ClientEndpoint, DataReport, GroupId, HostName, MemberRecords, NodeId, NodeName,
+};
 use crate::slots::{Direction, Move, Moves, SlotSet};
 use replication::members::Report;
 
@@ -38,6 +41,7 @@ const DEFINITIONS: u16 = 0x4453;
 const MOVES: u16 = 0x4454;
 const NOTE: u16 = 0x4455;
 const REPORT: u16 = 0x4456;
+const DATA: u16 = 0x4457;
 const MEMBER_RECORDS: u16 = 0x4460;
 
 /// Extensions of a message.
@@ -61,6 +65,8 @@ pub struct Extensions {
     pub note: Option<Box<Note>>,
     /// The sender as a member, with `replicas-before-reply`.
     pub report: Option<Box<Report>>,
+    /// The sender's data.
+    pub data: Option<Box<DataReport>>,
     /// The sender's records for groups with `replicas-before-reply`, such as lost members and fences.
     pub member_records: Option<Box<MemberRecords>>,
 }
@@ -97,6 +103,9 @@ impl Extensions {
         if let Some(report) = &self.report {
             write_text(REPORT, &report.to_string(), out);
         }
+        if let Some(report) = &self.data {
+            write_text(DATA, &report.to_string(), out);
+        }
         if let Some(records) = &self.member_records {
             write_text(MEMBER_RECORDS, &records.to_string(), out);
         }
@@ -106,6 +115,7 @@ impl Extensions {
             + usize::from(self.moves.is_some())
             + usize::from(self.member_records.is_some())
             + usize::from(self.note.is_some())
+            + usize::from(self.data.is_some())
             + usize::from(self.report.is_some());
         let count =
             names + self.forgotten.len() + others + write_for_clients(&self.for_clients, out);
@@ -148,6 +158,10 @@ impl Extensions {
                         .parse()
                         .ok()
                         .map(Box::new)
+                }
+                DATA => {
+                    let text = String::from_utf8_lossy(until_zero(data));
+                    all.data = DataReport::parse(&text).map(Box::new);
                 }
                 MEMBER_RECORDS => {
                     let text = String::from_utf8_lossy(until_zero(data));

@@ -52,13 +52,6 @@ bitflags::bitflags! {
         const ELECTS_AT_ONCE = 128;
         /// Darter's own: too few primaries have acknowledged the sender's election in time, so it counts in no majority.
         const UNACKNOWLEDGED = 64;
-        /// Darter's own: the sender is loading data, or is a restarted primary that still compares its data with its replicas'.
-        const STARTING = 32;
-        /// Darter's own: the primary of the sender's group has less data than a replica. A primary that sets it waits to be replaced.
-        /// A replica that sets it has that data.
-        const PRIMARY_BEHIND = 16;
-        /// Darter's own: the sender is a replica whose data is that of its files, as it has not synced since its start.
-        const STORED_DATA = 8;
 
         const _ = !0;
     }

@@ -92,6 +92,13 @@ fn extensions() -> impl Strategy<Value = Extensions> {
             has_libraries: moves.all.is_empty(),
         }),
         note: None,
+        data: moves.as_ref().map(|moves| {
+            let text = format!(
+                "service=yielding,fitness=ahead,has_data=1,offset={}",
+                moves.version
+            );
+            Box::new(crate::nodes::DataReport::parse(&text).unwrap())
+        }),
         member_records: group.and_then(|id| {
             crate::nodes::MemberRecords::parse(&format!("gone:{id},fence:7/3-9/2,backs:{id}"))
                 .map(Box::new)

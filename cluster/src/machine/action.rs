@@ -106,6 +106,8 @@ pub enum Action {
     DeleteAll,
     /// Become a new member without a group; see [`super::Member`].
     LeaveMembers,
+    /// Take the data of this replica for blank, as it belongs to another shard.
+    DropVersion,
     /// Deliver a message to this node's subscribers.
     Deliver {
         /// The message.

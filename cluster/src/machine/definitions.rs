@@ -2,6 +2,7 @@
 //! libraries in a restart. [`crate::definitions`] has the rules.
 
 use engine::time::SteadyMillis;
+use replication::lifecycle::Service;
 
 use super::{Action, Machine};
 use crate::definitions::{Fetch, Summary, Version};
@@ -134,7 +135,10 @@ impl Machine {
                 Some(summary) => !summary.has_libraries,
                 None => contact.delays_elections,
             };
-            node.is_failed() || contact.received_at.is_some() && !contact.is_starting && has_none
+            node.is_failed()
+                || contact.received_at.is_some()
+                    && contact.service() == Service::Serving
+                    && has_none
         })
     }
 

@@ -14,22 +14,20 @@
 
 use engine::ordered::OrderedSet;
 use engine::time::SteadyMillis;
+use replication::version::Comparison;
 
 use super::probation::needs_probation;
-use super::role::UNKNOWN_OFFSET;
 use super::save::Commitment;
 use super::{Action, Level, Machine};
 use crate::bus::{Body, Header, Message, MessageFlags};
-use crate::nodes::{Health, NodeKey, Role};
+use crate::nodes::{Fitness, Health, NodeKey, Role};
 use crate::slots::SlotSet;
 
-/// Wait for the offset of a replica that has not sent it since the primary has failed, in milliseconds.
+/// Wait for the version of a replica that has not sent it since the primary has failed, in milliseconds.
 const FOR_OFFSET: i64 = 500;
-/// Wait for replicas that learn their offsets only when they connect to the restarted primary. They try that once a second.
-const FOR_COMPARISON: i64 = 1500;
-/// Wait for each replica with a greater offset.
+/// Wait for each replica with newer data.
 const FOR_BETTER: i64 = 1000;
-/// Wait for each replica with the same offset and a smaller id.
+/// Wait for each replica with the same data and a smaller id.
 const FOR_EQUAL: i64 = 250;
 /// Wait for each group that has failed, too, and has a smaller id: a primary has one vote for each epoch.
 const FOR_GROUP: i64 = 250;
@@ -180,44 +178,41 @@ impl Machine {
     /// Time at which this replica may begin an election because of a failure. None if there is no reason, or its data is too old.
     fn election_due(&self, not_before: SteadyMillis) -> Option<SteadyMillis> {
         let (primary, failed) = self.failed_primary()?;
-        let node = &self.table[primary];
-        // The primary has returned with a higher offset, so this replica lacks data. That does not hold if the replica has found that
-        // the primary lost data, as expiries raise its offset, too.
-        let is_ahead = node.contact.received_at > Some(failed)
-            && node.offset.0 > self.data_offset()
-            && !self.data.is_ahead;
+        let grace = match self.is_choice_of_members(primary, failed) {
+            Some(is_choice) => is_choice.then_some(0),
+            None => self.grace_for(primary, failed),
+        }?;
         let is_allowed = !self.settings.replica_no_failover
             && self.now.steady >= self.service.abstains_until
-            && self
-                .is_choice_of_members(primary, failed)
-                .unwrap_or_else(|| self.is_data_recent() && !is_ahead)
-            && !self.has_copied_older_data()
             && !self.doubts_slots_of_primary();
-        let wait = self.wait_for_others(primary, failed);
-        is_allowed.then(|| SteadyMillis(failed.max(not_before).0 + wait))
+        let earliest = SteadyMillis(failed.0.saturating_add(grace)).max(not_before);
+        is_allowed.then(|| {
+            SteadyMillis(
+                earliest
+                    .0
+                    .saturating_add(self.wait_for_others(primary, failed)),
+            )
+        })
     }
 
     /// Time in milliseconds that other candidates get.
     fn wait_for_others(&self, primary: NodeKey, failed: SteadyMillis) -> i64 {
-        let (mine, id) = (self.data_offset(), self.id());
         let (mut wait, mut for_news) = (0, 0);
         for (key, node) in self.table.replicas_of(primary) {
-            let (offset, sent) = node.offset;
+            let sent = node.offset.1;
             // A replica that has returned sends messages before it has replied to the PING that ends its own failure.
             let is_gone = matches!(node.health, Health::Failed { since } if sent <= since);
             if key == NodeKey::ME || is_gone || node.is_passive {
                 continue;
             }
-            if offset == UNKNOWN_OFFSET && !node.contact.is_ahead && self.is_primary_behind() {
-                for_news = FOR_COMPARISON;
-            } else if sent < failed {
-                for_news = for_news.max(FOR_OFFSET);
+            if node.contact.data.map_or(sent, |(_, reported)| reported) < failed {
+                for_news = FOR_OFFSET;
             }
-            if offset > mine {
-                wait += FOR_BETTER;
-            } else if offset == mine && node.id < id {
-                wait += FOR_EQUAL;
-            }
+            wait += match self.rank_against(node) {
+                Comparison::Older => FOR_BETTER,
+                Comparison::Same if node.id < self.id() => FOR_EQUAL,
+                Comparison::Same | Comparison::Newer | Comparison::Unrelated => 0,
+            };
         }
         let own = &self.table[primary].id;
         let groups = self.owners.iter().filter(|(key, _)| {
@@ -264,7 +259,7 @@ impl Machine {
         let (until, flags) = match cause {
             Cause::Operator { until } => (until.min(end), MessageFlags::FORCED),
             // The primary is alive, and its own vote may be needed.
-            Cause::Failure if self.has_more_than_primary() => (end, MessageFlags::FORCED),
+            Cause::Failure if self.fitness() == Fitness::Ahead => (end, MessageFlags::FORCED),
             Cause::Failure | Cause::TakeOver | Cause::Reminder => (end, MessageFlags::empty()),
         };
         self.log(Level::Notice, format!("Requesting votes for epoch {epoch}"));
@@ -385,7 +380,7 @@ impl Machine {
         self.note_first_slots(NodeKey::ME);
         self.inherit_moves(from);
         self.request_sweep();
-        self.data.is_ahead = false;
+        (self.data.is_ahead, self.data.seems_foreign) = (false, false);
         self.election = Election::Claiming { from, cause };
     }
 

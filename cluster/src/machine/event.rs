@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 
 use engine::time::{SteadyMillis, UnixMillis};
+use replication::DataVersion;
+use replication::lifecycle::Service;
 
 use super::action::{ClientId, SaveId};
 use super::order::{Facts, Order};
@@ -41,29 +43,16 @@ pub enum Sync {
 }
 
 /// State of the replication.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Replication {
     /// Number of bytes written by a primary, or applied by a replica.
     pub offset: u64,
+    /// The version of the data.
+    pub version: DataVersion,
+    /// What the life cycle of the server allows.
+    pub service: Service,
     /// The primary that [`super::Action::Follow`] named last, and the state of the copy. None on a primary.
     pub source: Option<(NodeId, Sync)>,
-}
-
-/// Data that a node has loaded at its start.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Stored {
-    /// Slots that have keys.
-    pub slots: SlotSet,
-    /// It comes from the append-only file that the node kept while it ran.
-    pub is_from_log: bool,
-    /// That file shows that a lack of keys is no loss.
-    pub may_be_empty: bool,
-    /// Replication offset at which a primary's snapshot ends. Expiries raise the running offset, although they add no data.
-    pub snapshot_end: u64,
-    /// The point of a replication stream up to which the files have the data, if they say so.
-    pub position: Option<replication::primary::ResyncRequest>,
-    /// The node has written them as a primary. So they may end with writes that its group has discarded in a failover.
-    pub is_of_primary: bool,
 }
 
 /// Event for the state machine.
@@ -116,8 +105,8 @@ pub enum Event<'a> {
     Member(Option<super::Member>),
     /// The search indexes or function libraries are loaded, or have changed.
     Definitions(crate::definitions::Summary),
-    /// The stored data is loaded, or there is none. Must come once, after an [`Event::Replication`] with its offset.
-    Loaded(&'a Stored),
+    /// The stored data is loaded, with keys in these slots. Must come once, after an [`Event::Replication`] with its version.
+    Loaded(&'a SlotSet),
     /// This replica has connected to the address of its primary, and waits for [`super::Action::Verdict`].
     Reached(Box<Source>),
     /// The server is a primary now, as [`super::Action::Promote`] requested.

@@ -1,6 +1,7 @@
 //! Failure detection: a node that does not reply is suspected here, and has failed if a majority suspects it.
 
 use engine::time::SteadyMillis;
+use replication::lifecycle::Service;
 
 use super::{Level, Machine, TICK};
 use crate::bus::{Body, Message};
@@ -178,9 +179,9 @@ impl Machine {
 
     /// Handles the answer of a node that has failed.
     pub(super) fn consider_recovery(&mut self, key: NodeKey, since: SteadyMillis) {
-        // An outdated member answers, but stays failed until it is replaced.
+        // A primary that yields answers, but stays failed until it is replaced.
         let contact = &self.table[key].contact;
-        if !self.may_recover(key, since) || contact.is_yielding && !contact.is_starting {
+        if !self.may_recover(key, since) || contact.service() == Service::Yielding {
             return;
         }
         self.table[key].health = Health::Reachable;

@@ -217,7 +217,8 @@ impl Machine {
         let node = &mut self.table[sender];
         node.is_passive = is_passive;
         // A PING for a lost node whose address this node has now lacks all of Darter's extensions. It must not erase the report.
-        if extensions.moves.is_some() || node.contact.delays_elections {
+        let is_complete = extensions.moves.is_some() || node.contact.delays_elections;
+        if is_complete {
             let report = extensions.report.as_deref().cloned();
             node.contact.report = report.map(|report| Box::new((report, self.now.steady)));
         }
@@ -228,6 +229,9 @@ impl Machine {
             node.for_clients = extensions.for_clients;
             self.table.set_group(sender, group);
             self.touch();
+        }
+        if is_complete {
+            self.take_data_report(sender, extensions.data.as_deref().copied());
         }
         self.take_records(sender, extensions.member_records.as_deref());
         if let Some(moves) = &extensions.moves {
@@ -272,7 +276,6 @@ impl Machine {
         let is_current = contact.outdated == 0;
         contact.outdated = contact.outdated.saturating_sub(1);
         contact.unanswered = contact.unanswered.saturating_sub(1);
-        contact.replied_offset = Some(header.offset).filter(|_| !contact.is_starting);
         self.take_receipt(sender);
         self.introduce_myself(sender);
         if is_current {

@@ -132,9 +132,6 @@ impl Machine {
                 // The node may restart, and count from 0 again.
                 node.moves.version = 0;
                 let contact = &mut node.contact;
-                if link.is_open {
-                    contact.unlinked_at = Some(self.now.steady);
-                }
                 if contact.link == Some(id) {
                     contact.link = None;
                     (contact.unanswered, contact.outdated) = (0, 0);

@@ -10,6 +10,7 @@
 //! With FORCE the replica does not ask the primary, with TAKEOVER it does not ask the voters either.
 
 use engine::time::SteadyMillis;
+use replication::version::Comparison;
 
 use super::election::{Cause, Election};
 use super::{Action, FailoverMode, Level, Machine};
@@ -118,7 +119,11 @@ impl Machine {
                 self.reset_failover();
             }
             ManualFailover::Waiting { until, offset } => {
-                if offset.is_some_and(|offset| self.data_offset() >= offset) {
+                let primary = self.me().primary().map(|key| &self.table[key]);
+                let lacks_writes = primary.is_some_and(|node| {
+                    node.contact.data.is_some() && self.compare_with(node) == Comparison::Older
+                });
+                if offset.is_some_and(|offset| self.has_stream_up_to(offset)) && !lacks_writes {
                     self.manual_failover = ManualFailover::None;
                     self.stand(Cause::Operator { until });
                 }

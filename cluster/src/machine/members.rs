@@ -17,14 +17,17 @@
 
 use engine::ordered::OrderedSet;
 use engine::time::SteadyMillis;
+use replication::lifecycle::Service;
 use replication::members::{
     ListAge, Report, Roster, Unelectable, choose, choose_without, forget_commands,
 };
 
-use super::restart::{REMINDER, Restart};
 use super::{Action, Level, Machine};
 use crate::nodes::{GroupId, NodeId, NodeKey};
 use crate::slots::SlotSet;
+
+/// Time in milliseconds between two FAILs of a primary about itself.
+const REMINDER: i64 = 1000;
 
 /// Reason why a member behind a fence is not promoted.
 pub(super) const LEFT_BEHIND: &str = "The group has gone on without this replica, which may lack acknowledged writes. Start the other \
@@ -96,7 +99,7 @@ impl Machine {
     /// None while the data is being loaded, as its age is not known before.
     pub(super) fn own_report(&self) -> Option<&Report> {
         let own = self.members.own.as_ref()?;
-        (!matches!(self.restart, Restart::Loading)).then_some(&own.report)
+        (!self.data.is_loading_files).then_some(&own.report)
     }
 
     /// True if a node's data has a list of members, which protects it from older data.
@@ -244,9 +247,10 @@ impl Machine {
         }
     }
 
-    /// True if this primary waits for a member with newer data to replace it (rule 2).
+    /// True if this primary waits for a replica with newer data to replace it. For a member that is rule 2.
     pub(super) fn is_outdated(&self) -> bool {
-        self.me().is_primary() && self.members.own.as_ref().is_some_and(|it| it.is_outdated)
+        let is_outdated_member = self.members.own.as_ref().is_some_and(|own| own.is_outdated);
+        self.me().is_primary() && (is_outdated_member || self.data.service == Service::Yielding)
     }
 
     /// True if the replies to writes would wait in vain (rule 4).
@@ -322,7 +326,10 @@ impl Machine {
         };
         let Some((report, _)) = node.contact.report.as_deref() else {
             let is_guest = self.members.own.as_ref().is_some_and(|own| own.is_guest);
-            if is_guest && node.contact.received_at.is_some() && !node.contact.is_starting {
+            if is_guest
+                && node.contact.received_at.is_some()
+                && node.contact.service() == Service::Serving
+            {
                 self.leave_members();
                 return Err("this replica leaves its former group first".to_owned());
             }

@@ -19,7 +19,7 @@
 //! | `PauseWrites` | holds back writes on all cores; then `WritesPaused`, once all earlier writes are in the replication stream |
 //! | `Fetch` | copies the search indexes and function libraries of another primary; then `Definitions`, if they have changed |
 //! | `Transfer` | works on the data of an atomic move, see [`Task`] |
-//! | `DeleteSlots`, `DeleteAll`, `LeaveMembers`, `Deliver`, `Reply`, `Log` | what they say |
+//! | `DeleteSlots`, `DeleteAll`, `DropVersion`, `LeaveMembers`, `Deliver`, `Reply`, `Log` | what they say |
 //!
 //! Everything that other nodes must be able to rely on is durable before they learn it: votes, epochs, and claims to slots. The
 //! state machine itself waits for `Saved` and keeps talking with its old claims meanwhile, so a slow disk delays neither PONGs
@@ -51,7 +51,6 @@ mod packet;
 mod probation;
 mod receipts;
 mod replica_migration;
-mod restart;
 mod role;
 mod save;
 mod search;
@@ -62,17 +61,18 @@ mod source;
 mod start;
 mod tick;
 mod transfer;
+mod versions;
 mod vote;
 
 use engine::random::Random;
 use engine::time::SteadyMillis;
 
 pub use action::{Action, ClientId, Level, LogSubject, SaveId};
-pub use event::{Event, Now, Replication, Stored, Sync};
+pub use event::{Event, Now, Replication, Sync};
 pub use members::Member;
 pub use order::{Facts, FailoverMode, Needs, Order, SlotChange};
 pub use settings::{Seed, Settings};
-pub use source::{Content, Identity, Source};
+pub use source::{Identity, Source};
 pub use start::Start;
 pub use transfer::{Progress, Task};
 
@@ -87,7 +87,6 @@ use joining::Joining;
 use links::Links;
 use manual_failover::ManualFailover;
 use probation::Probation;
-use restart::Restart;
 use role::Data;
 use save::Saves;
 use search::Search;
@@ -130,7 +129,6 @@ pub struct Machine {
     saves: Saves,
     service: Service,
     data: Data,
-    restart: Restart,
     members: members::Members,
     absent: absent::Absent,
     receipts: receipts::Receipts,
@@ -178,7 +176,7 @@ impl Machine {
             Event::Replication(replication) => self.take_replication(replication),
             Event::Member(member) => self.take_member(member),
             Event::Definitions(summary) => self.take_definitions(summary),
-            Event::Loaded(stored) => self.loaded(stored),
+            Event::Loaded(slots) => self.loaded(slots),
             Event::Reached(source) => self.check_source(*source),
             Event::Promoted { epoch } => self.promoted(epoch),
             Event::WritesPaused { offset } => self.writes_paused(offset),
@@ -210,7 +208,7 @@ impl Machine {
             self.update_moves();
         }
         self.step_receipts();
-        self.step_restart();
+        self.announce_data_report();
         self.step_transfers(is_tick);
         self.step_manual_failover();
         self.step_election();

@@ -138,8 +138,6 @@ impl Machine {
         let mut view = View::unserved();
         view.me = Some(self.me().id);
         view.is_ok = self.service.is_ok();
-        view.may_be_copied = !self.is_starting();
-        view.is_yielding = self.is_yielding();
         if let Some(primary) = self.me().primary() {
             view.replica_of = Some(self.table[primary].id);
             view.copied = self.owners.slots_of(primary).clone();

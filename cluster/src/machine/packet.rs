@@ -111,27 +111,11 @@ impl Machine {
             !node.contact.delays_elections || header.flags.contains(NodeFlags::READS_SHORT_HEADERS);
         node.contact.is_unacknowledged =
             header.message_flags.contains(MessageFlags::UNACKNOWLEDGED);
-        node.contact.is_starting = header.message_flags.contains(MessageFlags::STARTING);
-        node.contact.has_stored_data = header.message_flags.contains(MessageFlags::STORED_DATA);
-        let is_primary_behind = header.message_flags.contains(MessageFlags::PRIMARY_BEHIND);
-        node.contact.is_yielding = is_primary_behind && header.primary.is_none();
-        let is_ahead = is_primary_behind && header.primary.is_some();
-        let has_found_loss = !std::mem::replace(&mut node.contact.is_ahead, is_ahead) && is_ahead;
         if header.primary.is_none() && header.config_epoch > node.config_epoch {
             node.config_epoch = header.config_epoch;
             // Slots that it has given away must not be passed on under its new epoch.
             self.owners.set_claimed(sender, &header.slots);
             self.touch();
-        }
-        // Another replica stands only from now on, so the time that this one leaves to it has to begin now, too.
-        if has_found_loss
-            && let Some((primary, _)) = self.failed_primary()
-            && self.table[sender].primary() == Some(primary)
-        {
-            self.mark_failed(primary);
-        }
-        if self.me().primary() == Some(sender) && !self.table[sender].contact.is_starting {
-            self.data.is_group_empty = false;
         }
         let is_paused = header.message_flags.contains(MessageFlags::PAUSED);
         if is_paused && self.me().primary() == Some(sender) && header.primary.is_none() {

@@ -3,6 +3,7 @@
 use super::{Level, Machine};
 use crate::nodes::{Node, NodeKey};
 use data::ordered::OrderedMap;
+use replication::lifecycle::Service;
 
 /// Time in milliseconds for which a primary must be without replicas: after a failover its replicas need a moment to show up.
 const DELAY: i64 = 5000;
@@ -48,7 +49,10 @@ impl Machine {
         let contact = &node.contact;
         let is_answering =
             contact.link.is_some() && !contact.is_refusing && !self.is_overdue(primary);
-        node.is_reachable() && is_answering && !contact.is_starting && !self.is_primary_behind()
+        node.is_reachable()
+            && is_answering
+            && contact.service() == Service::Serving
+            && !self.is_primary_behind()
     }
 
     /// Number of replicas of each primary that have not failed.

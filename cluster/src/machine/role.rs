@@ -1,24 +1,28 @@
 //! Role of this node, and the state of its data.
 
 use engine::time::SteadyMillis;
-use replication::primary::ResyncRequest;
+use replication::DataVersion;
+use replication::lifecycle::Service;
 
 use super::election::{Cause, Election};
 use super::{Action, Machine, Replication, Sync};
-use crate::nodes::{NodeKey, Role};
+use crate::nodes::{Fitness, NodeKey, Role};
 use crate::slots::SlotSet;
-
-/// The offset that a replica reports for keys whose age it can't compare with its restarted primary's data.
-pub(super) const UNKNOWN_OFFSET: u64 = 1;
 
 /// State of this node's data.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Data {
-    pub(super) offset: u64,
+    offset: u64,
+    pub(super) version: DataVersion,
+    pub(super) service: Service,
+    /// The service and the fitness that this node has last announced to its shard.
+    pub(super) announced: Option<(Service, Fitness)>,
+    /// True until the files are loaded at the start.
+    pub(super) is_loading_files: bool,
     /// The offset counts the stream of the current primary.
     is_synced: bool,
     /// That stream is still connected.
-    is_linked: bool,
+    pub(super) is_linked: bool,
     /// A snapshot is being loaded.
     pub(super) is_loading: bool,
     /// A write of the primary could not be applied.
@@ -30,33 +34,25 @@ pub(super) struct Data {
     /// process was stopped.
     goal: Option<u64>,
     /// Time of the last bytes from a primary of this group.
-    received_at: Option<SteadyMillis>,
+    pub(super) received_at: Option<SteadyMillis>,
     /// The primary whose stream was applied last.
     pub(super) synced_with: Option<NodeKey>,
     /// There were keys in the primary's slots at the last count.
     pub(super) has_keys: bool,
-    /// Neither this replica nor its restarted primary has keys, so a failover would save nothing.
-    pub(super) is_group_empty: bool,
-    /// The last connection to the primary has shown that it has lost data.
+    /// This replica has come from another shard and has not synced since, or it has keys but none in its primary's slots.
+    pub(super) seems_foreign: bool,
+    /// The last connection has shown that the primary, which keeps no version, has lost data.
     pub(super) is_ahead: bool,
-    /// Position of the files that this node has loaded, until a primary sends other data.
-    pub(super) stored: Option<StoredPosition>,
-    /// This node has turned to another primary since its start.
-    pub(super) has_changed_primary: bool,
-    /// The offset of `stored` if it is beyond the snapshot that the primary has loaded, and otherwise 0. After a start from
-    /// an AOF, `offset` is 0 instead: the primary may have restarted and begun another history, against which a stale replica would look newer.
-    pub(super) offset_beyond_primary: u64,
-}
-
-/// The position that a node's files record.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct StoredPosition {
-    pub(super) position: ResyncRequest,
-    /// See [`super::Stored::is_of_primary`].
-    pub(super) is_of_primary: bool,
 }
 
 impl Data {
+    pub(super) fn new(is_loading_files: bool) -> Self {
+        Data {
+            is_loading_files,
+            ..Data::default()
+        }
+    }
+
     /// True unless a part of the data is missing.
     pub(super) fn is_whole(&self) -> bool {
         !self.is_loading && !self.is_incomplete
@@ -64,10 +60,24 @@ impl Data {
 }
 
 impl Machine {
+    /// Handles the end of the load at the start.
+    pub(super) fn loaded(&mut self, slots: &SlotSet) {
+        self.data.is_loading_files = false;
+        self.note_own_keys(slots);
+        self.view_is_old = true;
+    }
+
+    /// True until [`super::Event::Loaded`].
+    pub fn is_loading_files(&self) -> bool {
+        self.data.is_loading_files
+    }
+
     /// Records the state of the replication.
     pub(super) fn take_replication(&mut self, replication: Replication) {
+        self.view_is_old |= self.data.service != replication.service;
         let data = &mut self.data;
-        data.offset = replication.offset;
+        (data.offset, data.version, data.service) =
+            (replication.offset, replication.version, replication.service);
         (data.is_synced, data.is_loading, data.is_incomplete) = (false, false, false);
         data.is_linked = false;
         let Some((source, sync)) = replication.source else {
@@ -83,7 +93,7 @@ impl Machine {
             return;
         }
         if sync != Sync::Waiting {
-            (data.stored, data.offset_beyond_primary) = (None, 0);
+            data.seems_foreign = false;
         }
         match sync {
             Sync::Waiting => {}
@@ -113,42 +123,14 @@ impl Machine {
 
     /// Records the slots in which this replica has keys.
     pub(super) fn note_own_keys(&mut self, slots: &SlotSet) {
+        let has_any_keys = !slots.is_empty();
         // A node may follow the other end of its last move. Its keys from before are no copy of that node's data.
         let slots = &slots.difference(&self.transfers.strays);
         let primary = self.me().primary();
         self.data.has_keys = primary.is_some_and(|key| !self.held_by(key).is_disjoint(slots));
-    }
-
-    /// True if this replica's primary has restarted with less data than a replica has.
-    pub(super) fn is_primary_behind(&self) -> bool {
-        let primary = self.me().primary();
-        primary.is_some_and(|key| self.data.is_ahead || self.table[key].contact.is_yielding)
-    }
-
-    /// The highest offset among the other replicas that report data which the primary has lost.
-    fn offset_of_lost_data(&self) -> Option<u64> {
-        let siblings = self.table.replicas_of(self.me().primary()?);
-        let reporters = siblings.filter(|(_, node)| {
-            node.contact.is_ahead && node.silence(self.now.steady) <= self.settings.node_timeout
-        });
-        reporters.map(|(_, node)| node.offset.0).max()
-    }
-
-    /// True if this replica has data that the primary has lost: by its own comparison, or by that of a replica with no more data.
-    pub(super) fn has_more_than_primary(&self) -> bool {
-        let is_included = |offset| offset <= self.data_offset();
-        self.data.is_ahead || self.offset_of_lost_data().is_some_and(is_included)
-    }
-
-    /// True if this replica follows a primary that has lost data which another replica has. Heartbeats and expiries may have raised
-    /// its offset beyond that of the other one.
-    pub(super) fn has_copied_older_data(&self) -> bool {
-        let Some(primary) = self.me().primary().filter(|_| self.data.is_linked) else {
-            return false;
-        };
-        // After a power cut the stream of the former process may seem open, but the links of the new one have replaced its links.
-        self.offset_of_lost_data().is_some()
-            && self.data.received_at > self.table[primary].contact.unlinked_at
+        if has_any_keys && primary.is_some() {
+            self.data.seems_foreign = !self.data.has_keys;
+        }
     }
 
     /// True if `key` is this replica's primary, and its offset is still needed.
@@ -161,68 +143,14 @@ impl Machine {
         self.data.goal = Some(self.data.goal.map_or(offset, |goal| goal.min(offset)));
     }
 
-    /// The offset of this replica's files, against a primary that has no history to compare them with. They may be from a time when
-    /// offsets counted from another start, or end with a former primary's discarded writes. So a replica that has kept running goes
-    /// first.
-    fn offset_against_empty_primary(&self) -> Option<u64> {
-        let stored = self.data.stored.filter(|stored| !stored.is_of_primary)?;
-        let mut siblings = self.table.replicas_of(self.me().primary()?);
-        let has_running_sibling = siblings.any(|(key, node)| {
-            let is_present = node.silence(self.now.steady) <= self.settings.node_timeout;
-            let has_stream = node.offset.0 > UNKNOWN_OFFSET && !node.contact.has_stored_data;
-            key != NodeKey::ME && is_present && has_stream
-        });
-        (self.data.is_ahead && !has_running_sibling).then_some(stored.position.offset.0)
-    }
-
     /// Replication offset for other nodes. It is 0 until the first synchronisation with the current primary, so that old data
-    /// of another one wins no election. Against a restarted primary stored keys count, too, if need be with [`UNKNOWN_OFFSET`].
+    /// of another one wins no election against a Redis.
     pub(super) fn data_offset(&self) -> u64 {
-        let (data, primary) = (&self.data, self.me().primary());
-        let is_compared = data.is_ahead
-            || primary.is_some_and(|key| self.table[key].contact.is_starting)
-            || !data.is_synced && self.offset_of_lost_data().is_some();
-        match self.me().role {
-            Role::Primary => self.compared_offset().unwrap_or(data.offset),
-            Role::Replica { .. } if is_compared && data.offset_beyond_primary > 0 => {
-                data.offset_beyond_primary
-            }
-            Role::Replica { .. } if is_compared && data.is_group_empty => 0,
-            Role::Replica { .. } if data.is_incomplete => (is_compared && data.has_keys).into(),
-            Role::Replica { .. }
-                if is_compared && (data.has_keys || data.synced_with == primary) =>
-            {
-                let stored = self.offset_against_empty_primary();
-                data.offset.max(stored.unwrap_or(0)).max(UNKNOWN_OFFSET)
-            }
-            Role::Replica { .. } if self.has_copied_older_data() => 0,
-            Role::Replica { .. } if data.is_synced => data.offset,
-            Role::Replica { .. } => 0,
+        if self.me().is_primary() || self.data.is_synced {
+            self.data.offset
+        } else {
+            0
         }
-    }
-
-    /// True if the data is good enough for a failover.
-    pub(super) fn is_data_recent(&self) -> bool {
-        let settings = &self.settings;
-        // Data of any age is better than what the primary has left.
-        if self.is_primary_behind() && self.data_offset() > 0 && !self.data.is_incomplete {
-            return true;
-        }
-        if !self.data.is_of_group || self.data.is_loading {
-            return false;
-        }
-        let factor = i64::from(settings.replica_validity_factor);
-        // The primary counts as failed one node timeout after its last message.
-        let limit = settings
-            .node_timeout
-            .saturating_mul(factor + 1)
-            .saturating_add(settings.repl_ping_period);
-        let now = self.now.steady;
-        factor == 0
-            || self
-                .data
-                .received_at
-                .is_some_and(|received_at| now.0 - received_at.0 <= limit)
     }
 
     /// Makes this node a replica of another one.
@@ -238,15 +166,14 @@ impl Machine {
         self.open.close_all();
         self.probation = None;
         let group = self.table[primary].group;
-        let stays = group == self.me().group && !self.me().is_primary();
-        let is_new_primary = self.me().primary() != Some(primary);
+        let is_same_group = group == self.me().group;
+        let stays = is_same_group && !self.me().is_primary();
         let data = &mut self.data;
-        data.has_changed_primary |= is_new_primary;
+        data.seems_foreign |= !is_same_group;
         data.is_of_group &= stays;
         data.has_keys &= stays;
         (data.is_synced, data.goal, data.synced_with) = (false, None, None);
-        (data.is_ahead, data.is_group_empty) = (false, false);
-        data.offset_beyond_primary = 0;
+        (data.is_ahead, data.is_linked) = (false, false);
         self.table
             .set_role(NodeKey::ME, Role::Replica { of: Some(primary) });
         self.request_replication(primary);

@@ -34,14 +34,6 @@ impl Machine {
             MessageFlags::UNACKNOWLEDGED,
             self.now.steady > self.probation_end(),
         );
-        let is_starting = self.is_starting() || self.data.is_loading;
-        message_flags.set(MessageFlags::STARTING, is_starting);
-        message_flags.set(
-            MessageFlags::PRIMARY_BEHIND,
-            self.is_yielding() || self.is_outdated() || self.data.is_ahead,
-        );
-        let has_stored_data = primary.is_some() && self.data.stored.is_some();
-        message_flags.set(MessageFlags::STORED_DATA, has_stored_data);
         Header {
             sender: me.id,
             primary,
@@ -197,6 +189,7 @@ impl Machine {
             let is_darter = to.is_some_and(|to| !self.table[to].contact.delays_elections);
             extensions.definitions = self.definitions.own.filter(|_| is_darter);
             extensions.moves = is_darter.then(|| self.moves.clone());
+            extensions.data = is_darter.then(|| Box::new(self.own_data_report()));
             extensions.report = self
                 .own_report()
                 .filter(|_| is_darter)

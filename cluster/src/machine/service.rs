@@ -85,7 +85,8 @@ impl Machine {
             self.is_forgetful() && self.owners.assigned() < usize::from(Slot::COUNT);
         let is_covered =
             !may_lack_owners && (!self.settings.require_full_coverage || self.is_covered());
-        let is_ok = has_majority && self.service.doubt.is_none() && is_covered;
+        let may_lack_writes = self.me().is_primary() && self.is_starting();
+        let is_ok = has_majority && self.service.doubt.is_none() && is_covered && !may_lack_writes;
         if is_ok != self.service.is_ok && !(is_ok && self.must_wait()) {
             self.service.is_ok = is_ok;
             self.view_is_old = true;
@@ -172,7 +173,7 @@ impl Machine {
         // A node without slots has none that others could have taken.
         let may_be_replaced = self.is_voter() || self.service.is_from_older_file;
         let awaits_news = may_be_replaced && (self.is_in_start_delay() || is_back);
-        self.me().is_primary() && (awaits_news || self.is_starting())
+        self.me().is_primary() && awaits_news
     }
 
     /// True in the first moments after the start, in which a primary serves nothing.
@@ -319,7 +320,7 @@ impl Machine {
                 "it reaches no majority of the primaries. Start {}, or mend the network",
                 primaries(&is_silent)
             )
-        } else if self.me().is_primary() && self.is_starting() {
+        } else if self.me().is_primary() && self.is_starting() && !self.is_outdated() {
             "it loads its data, or compares it with that of its replicas".to_owned()
         } else if self.is_outdated() {
             "a replica has newer data, and has to replace it. The log of that replica says what it waits for".to_owned()

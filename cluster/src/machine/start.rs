@@ -6,7 +6,6 @@ use engine::time::SteadyMillis;
 
 use super::election::Election;
 use super::members::Members;
-use super::restart::Restart;
 use super::role::Data;
 use super::service::Service;
 use super::{Action, Epochs, Level, LogSubject, Machine, Now, Settings};
@@ -83,11 +82,7 @@ impl Machine {
             durable: Default::default(),
             saves: Default::default(),
             service: Service::new(now.steady, SteadyMillis(silent_until)),
-            data: Data::default(),
-            restart: match file {
-                Some(_) => Restart::Loading,
-                None => Restart::Done,
-            },
+            data: Data::new(file.is_some()),
             unconfirmed: None,
             receipts: Default::default(),
             election: Election::default(),

@@ -124,7 +124,6 @@ impl Machine {
         };
         let has_question = self.awaits_offset_of(key)
             || self.awaits_acknowledgement_of(key)
-            || self.compares_with(key)
             || self.awaits_report_of(key);
         // The answer may be no for a long time, and nothing else tells this node when that changes.
         let repeats_question = (self.awaits_confidence_of(key)

@@ -1,5 +1,7 @@
 //! Votes of this node for replicas of other groups.
 
+use replication::version::adapter;
+
 use super::save::Commitment;
 use super::{Level, Machine};
 use crate::bus::{Body, Header, Message, MessageFlags};
@@ -72,7 +74,8 @@ impl Machine {
         }
         let node = &self.table[primary];
         let is_forced = request.message_flags.contains(MessageFlags::FORCED);
-        let yields = primary == NodeKey::ME && self.yields_to(request.offset);
+        let is_newer = adapter::of_offset(request.offset).is_newer_than(&self.own_version());
+        let yields = primary == NodeKey::ME && self.is_outdated() && (is_newer || self.is_member());
         if !is_forced && !yields && !node.is_failed() {
             return Some("its primary is alive".to_owned());
         }

@@ -1,5 +1,6 @@
 //! The nodes of a cluster, as one of them knows them.
 
+mod data_report;
 mod endpoint;
 mod flags;
 mod forgotten;
@@ -10,6 +11,7 @@ mod node;
 mod table;
 mod text;
 
+pub use data_report::{DataReport, Fitness};
 pub use endpoint::{ClientEndpoint, Endpoint};
 pub use flags::NodeFlags;
 pub use forgotten::Forgotten;

@@ -1,6 +1,7 @@
 //! What this node knows about one node. This node itself has an entry, too.
 
 use engine::time::SteadyMillis;
+use replication::lifecycle::Service;
 
 use super::{ClientEndpoint, Endpoint, GroupId, HostName, NodeFlags, NodeId, NodeKey, NodeName};
 use crate::bus::LinkId;
@@ -59,8 +60,6 @@ pub struct Contact {
     pub link: Option<LinkId>,
     /// Link that the node has opened.
     pub accepted: Option<LinkId>,
-    /// Time at which an open link to it or from it has last ended. It may have restarted then.
-    pub unlinked_at: Option<SteadyMillis>,
     /// Time since which an answer is missing: that of the first unanswered PING, or of the first attempt to connect.
     pub asked: Option<SteadyMillis>,
     /// Value of `asked` at the last time that this node, its replica, alerted the primaries.
@@ -100,22 +99,22 @@ pub struct Contact {
     pub is_refusing: bool,
     /// Time at which another node last reported that it reaches it.
     pub vouched: Option<SteadyMillis>,
-    /// Replication offset in its last reply to a PING. None while it loads data.
-    pub replied_offset: Option<u64>,
-    /// It is a restarted primary that needs the offsets of its replicas.
-    pub is_starting: bool,
-    /// It is a primary that waits for a replica with more data to replace it.
-    pub is_yielding: bool,
-    /// It is a replica with data that its primary has lost.
-    pub is_ahead: bool,
-    /// It is a replica that has not synced since it loaded its files.
-    pub has_stored_data: bool,
+    /// Its last report on its data, with the time of its arrival. None for a node that keeps no version.
+    pub data: Option<(super::DataReport, SteadyMillis)>,
     /// For a replica of this member: the slots that it would claim if it were elected.
     pub would_claim: Option<Box<crate::slots::SlotSet>>,
     /// Its last report as a member of this node's group, with the time of its arrival.
     pub report: Option<Box<(replication::members::Report, SteadyMillis)>>,
     /// The fence of this node's group that it has saved, while it knows of no rival of this node.
     pub backed_fence: Option<replication::members::ListAge>,
+}
+
+impl Contact {
+    /// The service in its last report. Other nodes are taken to serve.
+    pub fn service(&self) -> Service {
+        self.data
+            .map_or(Service::Serving, |(report, _)| report.service)
+    }
 }
 
 /// A node.

@@ -29,8 +29,6 @@ bitflags::bitflags! {
         const BLOCK_OPTION = 1 << 9;
         /// Has the options of SORT, of which BY and GET read keys that the command does not name.
         const SORT_OPTIONS = 1 << 10;
-        /// Turns the connection into that of a replica.
-        const STARTS_SYNC = 1 << 11;
         /// Runs outside shards, and waits for work that needs their locks. So a transaction can't hold these meanwhile.
         const AWAITS_LOCKS = 1 << 12;
         /// A write that is common at keys with blocked clients, and never makes one ready.

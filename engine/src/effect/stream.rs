@@ -48,6 +48,12 @@ impl Part {
         }
     }
 
+    /// True for the write of a command itself.
+    #[inline]
+    pub fn is_own(self) -> bool {
+        matches!(self, Part::Unit { is_own: true, .. })
+    }
+
     /// True for a PUBLISH.
     #[inline]
     pub fn is_message(self) -> bool {

@@ -56,6 +56,10 @@ pub struct Batch {
     pub partial: Vec<Partial>,
     /// Number of units. A unit is everything that a client wrote in one step, on all shards together; or a message, or a mark.
     pub units: u64,
+    /// Number of units that change the data of replicas, including expiries and evictions.
+    pub writes: u64,
+    /// True if a command has changed data, and not only an expiry or an eviction.
+    pub has_client_write: bool,
     /// Size of the merged entries as [`LogStream::len`] counts them.
     pub shipped_bytes: usize,
     /// The log up to the end of this batch contains all writes below this position.
@@ -216,8 +220,10 @@ impl Keeper {
         if entries.last()?.place >= batch.below || !self.writer.adds_nothing_to(entries) {
             return None;
         }
+        let has_client_write = entries.iter().any(|entry| entry.part.is_own());
         (batch.units, batch.shipped_bytes, batch.bytes) =
             (entries.len() as u64, run.size(), run.take_buffer()?);
+        (batch.writes, batch.has_client_write) = (batch.units, has_client_write);
         batch.bytes.buffer_mut().shrink_to(2 * batch.shipped_bytes);
         Some(())
     }

@@ -43,6 +43,11 @@ impl Item<'_> {
         }
     }
 
+    #[inline]
+    fn changes_replicas(&self) -> bool {
+        self.readers().has(Reader::Replicas) && !self.part.is_message()
+    }
+
     fn is_of_unit(&self, other: &Item<'_>) -> bool {
         match (self.part, other.part) {
             (Part::Unit { .. }, Part::Unit { .. }) => self.place == other.place,
@@ -95,8 +100,16 @@ impl Writer {
                     // Readers that start at a mark do not know the selected database.
                     self.selected = None;
                 }
-                _ if unit.len() == 1 => self.command(&unit[0], batch),
-                _ => self.unit(unit, batch),
+                part if unit.len() == 1 => {
+                    batch.writes += u64::from(unit[0].changes_replicas());
+                    batch.has_client_write |= part.is_own();
+                    self.command(&unit[0], batch);
+                }
+                _ => {
+                    batch.writes += u64::from(unit.iter().any(Item::changes_replicas));
+                    batch.has_client_write |= unit.iter().any(|item| item.part.is_own());
+                    self.unit(unit, batch);
+                }
             }
         }
     }

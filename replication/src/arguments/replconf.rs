@@ -1,7 +1,7 @@
 //! The options of REPLCONF by which a replica introduces itself.
 
 use crate::primary::{Content, Introduction, Product};
-use crate::restart::{AofPosition, Holding};
+use crate::version::Offer;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::number::integer;
@@ -41,11 +41,7 @@ pub fn introduce(
             introduction.is_redis_8 = true
         }
         // Capabilities that this server does not use are ignored.
-        b"capa" => {
-            introduction.holding = Holding::parse(value).unwrap_or(introduction.holding);
-            introduction.aof_position =
-                AofPosition::from_capability(value).or(introduction.aof_position);
-        }
+        b"capa" => introduction.offer = Offer::parse(value).or(introduction.offer),
         b"version" => {
             introduction.backlens = Some(Backlens::of_valkey(value));
             let major = value.split(|byte| *byte == b'.').next().unwrap_or_default();

@@ -34,14 +34,6 @@ pub struct ResyncRequest {
     pub offset: ReplicationOffset,
 }
 
-impl ResyncRequest {
-    /// True if data at this position has writes from after a snapshot. The offsets of unrelated histories can't be compared.
-    pub fn is_beyond(self, snapshot: crate::history::Former) -> bool {
-        let is_continued = self.history == snapshot.id || self.history.is_later_than(snapshot.id);
-        is_continued && self.offset > snapshot.end
-    }
-}
-
 /// Reasons why a replica needs a full resync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {

@@ -9,8 +9,9 @@
 use engine::packed::listpack::Backlens;
 use engine::time::SteadyMillis;
 
+use crate::lifecycle::ReplicaAddress;
 use crate::offset::ReplicationOffset;
-use crate::restart::ReplicaAddress;
+use crate::version::Offer;
 
 /// Client number of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -87,10 +88,8 @@ pub struct Introduction {
     pub backlens: Option<Backlens>,
     /// True if it used SYNC: it gets neither ID nor offset, and sends no acknowledgements.
     pub is_mute: bool,
-    /// Data that it has.
-    pub holding: crate::restart::Holding,
-    /// Position of that data, if it was loaded from an AOF.
-    pub aof_position: Option<crate::restart::AofPosition>,
+    /// Its report on its data. Only a Darter of a Sentinel's group or of a cluster gives one.
+    pub offer: Option<Offer>,
     /// Its ID in a cluster.
     pub node_id: Option<String>,
 }

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use engine::resp::command::request;
 
 use crate::members::{Hello, Welcome};
-use crate::restart::{AofPosition, Holding};
+use crate::version::Offer;
 
 /// Properties that this server reports to its primary.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,9 +29,7 @@ pub struct Introduction {
     /// Introduction as a member, if this server is one.
     pub member: Option<Hello>,
     /// Data of this server, for a primary that may have lost its own.
-    pub holding: Holding,
-    /// Position of that data, if it was loaded from an AOF.
-    pub aof_position: Option<AofPosition>,
+    pub offer: Option<Offer>,
     /// Id of this server in its cluster. A Valkey primary needs it to hand over at its shutdown.
     pub node_id: Option<Vec<u8>>,
 }
@@ -77,10 +75,9 @@ impl Introduction {
         if let Some(address) = &self.address {
             say(&[b"REPLCONF", b"ip-address", address], Request::Address);
         }
-        let aof_position = self.aof_position.map(AofPosition::capability);
+        let offer = self.offer.map(Offer::to_word);
         let mut abilities: Vec<&[u8]> = vec![b"REPLCONF", b"capa", b"eof", b"capa", b"psync2"];
-        abilities.extend(self.holding.word().into_iter().flat_map(|it| [b"capa", it]));
-        if let Some(word) = &aof_position {
+        if let Some(word) = &offer {
             abilities.extend([&b"capa"[..], word.as_bytes()]);
         }
         abilities.extend([&b"capa"[..], b"darter"]);

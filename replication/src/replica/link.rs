@@ -247,6 +247,11 @@ impl Link {
         }
     }
 
+    /// True while the reply to PSYNC is missing.
+    pub fn awaits_verdict(&self) -> bool {
+        matches!(self.stage, Stage::Asking)
+    }
+
     /// Time of the last bytes received.
     pub fn received_at(&self) -> SteadyMillis {
         self.received_at

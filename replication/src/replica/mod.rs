@@ -17,4 +17,4 @@ pub use greeting::{Introduction, VALKEY_VERSION};
 pub use inquiry::{Answer, Answers};
 pub use link::{Action, Known, Link, LinkState};
 pub use snapshot::{Framing, Snapshot};
-pub use units::{Queued, Unit, Units};
+pub use units::{Queued, Unit, Units, is_write};

@@ -12,6 +12,7 @@ use engine::table::size_class::buffer_bytes;
 use persistence::aof::units::{Damage, Item, Kind, Role, UnitReader};
 
 use crate::members::Notice;
+use crate::version::Counter;
 
 /// Capacity in bytes that a buffer keeps after a backlog or a large unit.
 const KEPT_BYTES: usize = 1 << 20;
@@ -35,6 +36,8 @@ pub enum Unit<'u> {
     Asked,
     /// The same, with a notice for members.
     Notice(Notice),
+    /// The version of the data at this point of the stream.
+    Version(Counter),
     /// PING, SELECT or another command without an effect on data.
     Nothing,
 }
@@ -169,6 +172,12 @@ impl Units {
     }
 }
 
+/// True if a command of the stream counts for the version of the data, which a published message does not.
+#[inline]
+pub fn is_write(words: &Args<'_>) -> bool {
+    !words.is(0, "publish") && !words.is(0, "spublish")
+}
+
 /// The unit of a command outside MULTI.
 fn alone(db: DbIndex, words: Args<'_>) -> Unit<'_> {
     // The argument of a PING may record the version of the search indexes.
@@ -177,11 +186,12 @@ fn alone(db: DbIndex, words: Args<'_>) -> Unit<'_> {
     }
     if words.is(0, "replconf") {
         let text = words.get(2).and_then(|word| std::str::from_utf8(word).ok());
-        let notice = text.and_then(|text| text.parse().ok());
-        return match words.is(1, "getack") {
-            true => notice.map_or(Unit::Asked, Unit::Notice),
-            false => Unit::Nothing,
-        };
+        if !words.is(1, "getack") {
+            return Unit::Nothing;
+        }
+        let notice = || text?.parse().ok().map(Unit::Notice);
+        let version = text.and_then(Counter::from_notice).map(Unit::Version);
+        return version.or_else(notice).unwrap_or(Unit::Asked);
     }
     Unit::Command(db, words)
 }
@@ -221,6 +231,7 @@ mod tests {
                 }
                 Unit::Asked => "asked".into(),
                 Unit::Notice(notice) => notice.to_string(),
+                Unit::Version(counter) => counter.to_string(),
                 Unit::Nothing => "-".into(),
             });
             bytes.extend_from_slice(raw);

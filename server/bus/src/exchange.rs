@@ -4,7 +4,7 @@ use crate::settings::BusSettings;
 use cluster::bus::{LinkId, Publication};
 use cluster::commands::question::{Description, Question};
 use cluster::describe::Overview;
-use cluster::machine::{Facts, Order, Progress, SaveId, Source, Stored, Task};
+use cluster::machine::{Facts, Order, Progress, SaveId, Source, Task};
 use cluster::slots::{JobName, SlotSet};
 use cluster::view::View;
 use config::Settings;
@@ -63,8 +63,8 @@ pub enum ToBus {
         /// The end of the replication stream.
         offset: u64,
     },
-    /// [`Duty::CheckKeys`] has found this data.
-    Loaded(Box<Stored>),
+    /// [`Duty::CheckKeys`] has found keys in these slots.
+    Loaded(Box<SlotSet>),
     /// The search indexes or function libraries have changed.
     Definitions(cluster::definitions::Summary),
     /// The replica has connected to the address of its primary.
@@ -125,10 +125,9 @@ pub enum Duty {
     /// Forget the group of `replicas-before-reply`.
     LeaveMembers,
     /// Report the slots in which the data loaded at the start has keys.
-    CheckKeys {
-        /// True if the data comes from the append-only file that the node keeps.
-        is_from_log: bool,
-    },
+    CheckKeys,
+    /// Take the data of this replica for blank, as it belongs to another shard.
+    DropVersion,
     /// Reply to [`ToBus::Order`] with a status or an error.
     Reply(Asker, Result<String, String>),
 }

@@ -36,10 +36,16 @@ pub trait LocalServer: Send + Sync {
     fn has_full_queue(&self) -> bool;
     /// The replication offset.
     fn offset(&self) -> u64;
+    /// The version of the data.
+    fn version(&self) -> replication::DataVersion;
+    /// What the life cycle of the server allows.
+    fn service(&self) -> replication::lifecycle::Service;
     /// State of the data, if the server is a replica.
     fn sync(&self) -> machine::Sync;
     /// The server's state as a member. None without `replicas-before-reply`.
     fn member(&self) -> Option<Member>;
-    /// Tells the server what the cluster knows about its group.
+    /// Tells the server the name of its shard, and the number of its replicas.
+    fn report_shard(&self, machine: &Machine);
+    /// Tells a member what the cluster knows about its group.
     fn advise(&self, machine: &Machine);
 }

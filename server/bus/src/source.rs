@@ -1,6 +1,6 @@
 //! Reads what the server at the primary's address says about itself.
 
-use cluster::machine::{Content, Identity, Source};
+use cluster::machine::{Identity, Source};
 use cluster::nodes::NodeId;
 use cluster::slots::SlotSet;
 use replication::ReplicationId;
@@ -18,8 +18,8 @@ pub fn read_source(
     peer: Option<String>,
 ) -> Result<Source, String> {
     let identity = identity(answers.id)?;
-    let content = unless_withheld(answers.info)?.and_then(|info| Content::parse(&info));
-    if content.is_none() {
+    let info = unless_withheld(answers.info)?;
+    if info.is_none() {
         tracing::warn!(
             peer,
             "The MASTER refuses INFO, so this replica can't tell whether it has lost its data. Allow INFO to masteruser"
@@ -28,7 +28,7 @@ pub fn read_source(
     Ok(Source {
         attempt,
         identity,
-        content,
+        info: info.unwrap_or_default(),
         own_slots: SlotSet::default(),
         own_history,
     })

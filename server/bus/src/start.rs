@@ -140,10 +140,9 @@ fn save_identity(parts: &mut Parts) -> Result<(), String> {
 }
 
 impl Exchange {
-    /// Has the node compare the loaded keys with its slots, and with the data of its replicas. `is_from_log` is true if they come
-    /// from the append-only file that the node keeps.
-    pub fn check_loaded_keys(&self, threads: &Threads, is_from_log: bool) {
-        self.tell_core(vec![ToCore::Duty(Duty::CheckKeys { is_from_log })]);
+    /// Has the node compare the loaded keys with its slots.
+    pub fn check_loaded_keys(&self, threads: &Threads) {
+        self.tell_core(vec![ToCore::Duty(Duty::CheckKeys)]);
         threads.wake(ShardId(0));
     }
 

@@ -9,8 +9,6 @@
 //!                          a replica whose primary has its own run ID becomes the primary
 //! ```
 //!
-//! A primary that the Sentinels consider down waits a moment: they may be promoting a replica, which would discard its writes.
-//!
 //! The check of the run ID is for addresses that lead to this server, but do not look like it, for example behind address translation.
 //! Neither it nor an address counts for the name of another server: that may still lead to an address which has
 //! since been given to this one.
@@ -22,6 +20,7 @@ use config::Settings;
 use config::topic::replication::{Primary, SentinelGroup};
 use config::value::Text;
 use data::resp::value::Value;
+use replication::lifecycle::Census;
 use runtime::clock::Instant;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -43,10 +42,12 @@ pub struct Named {
     pub primary: Primary,
     /// True if a failover is running, or may begin at any moment.
     pub is_failing: bool,
-    /// Number of replicas that the Sentinel considers up.
-    pub replicas: usize,
+    /// The number of replicas, by the state in which the Sentinel sees them.
+    pub census: Census,
     /// Addresses of all replicas that the Sentinel knows.
     listed: Vec<Primary>,
+    /// True if more than half of the Sentinels have answered, so that one of them knows of each failover.
+    has_majority: bool,
 }
 
 /// Sentinels that a server can ask for its primary.
@@ -87,18 +88,26 @@ impl Inquiry {
         &self.sentinels.group.name
     }
 
-    /// Number of replicas that a primary without data waits for.
-    pub fn expected_replicas(&self) -> usize {
-        match &self.named {
-            Some(named) => named.replicas,
-            None if self.has_child => usize::MAX,
-            None => 0,
-        }
+    /// The replicas that a primary waits for. None if no Sentinel has answered, and no answer is sure to come.
+    pub fn census(&self) -> Option<Census> {
+        let until_answer = Census {
+            known: usize::MAX,
+            up: usize::MAX,
+            running: 0,
+            may_be_promoting: false,
+        };
+        let named = self.named.as_ref().map(|named| named.census);
+        named.or(self.has_child.then_some(until_answer))
     }
 
     /// True if the Sentinels consider the primary down, or are replacing it.
     pub fn is_primary_failing(&self) -> bool {
         self.named.as_ref().is_some_and(|named| named.is_failing)
+    }
+
+    /// True if this server is the primary, and a majority of the Sentinels has answered.
+    pub fn is_named_by_majority(&self) -> bool {
+        self.role.is_none() && self.named.as_ref().is_some_and(|named| named.has_majority)
     }
 
     /// True if this is the first answer, or a newer one with another primary.
@@ -133,7 +142,7 @@ pub fn choose_role(
     };
     sentinels.login.certificates = certificates.clone();
     let name = &sentinels.group.name;
-    let named = settled_primary(&sentinels, settings);
+    let named = ask_all(&sentinels);
     match &named {
         Ok(named) if is_named(named, settings) => {
             tracing::info!("Sentinel names this server as the primary of {name}");
@@ -156,17 +165,6 @@ pub fn choose_role(
         role: settings.replication.replicaof.clone(),
         has_child: settings.replication.with_sentinel.is_some(),
     })
-}
-
-/// Asks for the primary. If that is this server and it is being replaced, asks again for at most [`TIMEOUT`].
-fn settled_primary(sentinels: &Sentinels, settings: &Settings) -> Result<Named, String> {
-    let mut named = ask_all(sentinels)?;
-    let end = Instant::now() + TIMEOUT;
-    while named.is_failing && is_named(&named, settings) && Instant::now() < end {
-        runtime::thread::sleep(PAUSE);
-        named = ask_all(sentinels).unwrap_or(named);
-    }
-    Ok(named)
 }
 
 /// Asks all Sentinels at the same time, until more than half have answered or the time is over. Returns the newest answer.
@@ -201,10 +199,14 @@ fn ask_all(Sentinels { group, login }: &Sentinels) -> Result<Named, String> {
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
         }
     }
+    let has_majority = named.len() * 2 > group.sentinels.len();
     let newest = named
         .into_iter()
-        .max_by_key(|named: &Named| (named.epoch, named.is_failing, named.replicas));
-    newest.ok_or(why)
+        .max_by_key(|named: &Named| (named.epoch, named.is_failing, named.census.up));
+    Ok(Named {
+        has_majority,
+        ..newest.ok_or(why)?
+    })
 }
 
 /// Asks a Sentinel, again after each error, until it answers or the time is over.
@@ -248,16 +250,21 @@ fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
     };
     let port = port.try_into().map_err(|_| "unexpected reply".to_owned())?;
     let host = Text::from(host);
+    let is_failing =
+        has_flag(&described, b"s_down") || has_flag(&described, b"failover_in_progress");
+    let up = replicas.iter().filter(|one| !has_flag(one, b"s_down"));
     Ok(Named {
         epoch,
-        is_failing: has_flag(&described, b"s_down")
-            || has_flag(&described, b"failover_in_progress"),
+        is_failing,
         primary: Primary { host, port },
-        replicas: replicas
-            .iter()
-            .filter(|one| !has_flag(one, b"s_down"))
-            .count(),
+        census: Census {
+            known: replicas.len(),
+            up: up.clone().count(),
+            running: up.filter(|one| !has_flag(one, b"disconnected")).count(),
+            may_be_promoting: is_failing,
+        },
         listed: replicas.iter().filter_map(address_of).collect(),
+        has_majority: false,
     })
 }
 

@@ -10,7 +10,6 @@ use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
 use crate::log::shipping::merge_log;
-use crate::replication::restart::labels::label_rewrite;
 use crate::snapshot::save::{begin_save, claim_snapshot};
 use engine::effect::readers::Reader;
 use engine::order::{ShardId, ShardTask};
@@ -194,8 +193,7 @@ fn begin_base(context: &mut CoreContext) {
         report.rewriting = Some(Instant::now());
         report.rewrites += 1;
     }
-    let began = |core: &mut ServerCore| {
-        label_rewrite(core);
+    let began = |_: &mut ServerCore| {
         let pid = runtime::host::process_id();
         tracing::info!("Background append only file rewriting started by pid {pid}");
     };

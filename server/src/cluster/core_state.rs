@@ -283,11 +283,6 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
     if !view.has_same_slots(&former) {
         node(&mut core.cluster).slots_changed_at = core.context.steady;
     }
-    // A replica's AOF keeps the position of its snapshot until replication records a newer one.
-    let serves = |view: &View| view.may_be_copied && view.replica_of.is_none();
-    if serves(&view) && !serves(&former) {
-        crate::replication::restart::labels::end_snapshot_label(&core.context);
-    }
     if view.paused != former.paused {
         node(&mut core.cluster).has_script_grace = !view.paused.is_disjoint(&former.mine);
     }

@@ -46,10 +46,11 @@ fn own_version(context: &CoreContext) -> Version {
     context.engine.shard_ref().catalog().version()
 }
 
-/// True if the server may write by itself now: it is a primary, and writes are not paused.
+/// True if the server may write by itself now: it is a primary whose data counts, and writes are not paused.
 fn may_write(context: &CoreContext) -> bool {
     !context.engine.shard_ref().keeps_expired(context.now)
         && !context.process.storage.loading.is_under_way()
+        && crate::replication::lifecycle::may_write_unasked(context)
 }
 
 /// Tells the bus thread of a change of this node's definitions.

@@ -5,16 +5,17 @@ use super::slot_keys::find_used_slots;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
+use crate::replication::lifecycle::role_ordered;
 use crate::replication::members::on_primary::leave_members;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::role::{Requester, change_role_then};
-use crate::replication::restart::count_data;
 use crate::sessions::pause::Reason;
 use bus::exchange::{Asker, Duty, ToBus};
-use cluster::machine::Stored;
 use config::topic::replication::Primary;
 use engine::command::error::CommandError;
 use engine::shard::DbIndex;
+use replication::lifecycle::Role;
+use replication::version::Counter;
 use runtime::waiting::Waiting;
 
 impl CoreCluster {
@@ -79,7 +80,15 @@ impl CoreCluster {
                     node(&mut core.cluster).end_duty(&mut core.context, None)
                 });
             }
-            Duty::CheckKeys { is_from_log } => report_stored(context, is_from_log),
+            Duty::CheckKeys => report_stored(context),
+            Duty::DropVersion => {
+                context
+                    .process
+                    .replication
+                    .history()
+                    .set_counter(Counter::default());
+                self.end_duty(context, None);
+            }
             Duty::Reply(asker, result) => {
                 reply_to_order(context, asker, result);
                 self.end_duty(context, None);
@@ -100,6 +109,14 @@ impl CoreCluster {
         wanted: Option<Primary>,
         result: ToBus,
     ) {
+        role_ordered(
+            context,
+            if wanted.is_some() {
+                Role::Replica
+            } else {
+                Role::Primary
+            },
+        );
         if context.settings.replication.replicaof == wanted {
             return self.end_duty(context, Some(result));
         }
@@ -115,25 +132,10 @@ impl CoreCluster {
     }
 }
 
-fn report_stored(context: &mut CoreContext, is_from_log: bool) {
-    count_data(context, move |core, contents| {
-        let replication = &core.context.process.replication;
-        replication.guard.lock().first_changes = contents.changes;
-        let source = replication.guard.source();
-        let position = replication.stored_position();
-        let snapshot_end = source.adopted_end().or(replication.history().former());
-        find_used_slots(&mut core.context, move |core, slots| {
-            super::definitions::report(core);
-            let stored = Box::new(Stored {
-                slots,
-                is_from_log: is_from_log && !source.is_adopted_snapshot(),
-                may_be_empty: contents.may_be_empty(source),
-                snapshot_end: snapshot_end.map_or(0, |snapshot| snapshot.end.0),
-                position,
-                is_of_primary: source.is_aof_of_primary(),
-            });
-            node(&mut core.cluster).end_duty(&mut core.context, Some(ToBus::Loaded(stored)));
-        });
+fn report_stored(context: &mut CoreContext) {
+    find_used_slots(context, |core, slots| {
+        super::definitions::report(core);
+        node(&mut core.cluster).end_duty(&mut core.context, Some(ToBus::Loaded(Box::new(slots))));
     });
 }
 

@@ -3,7 +3,6 @@
 use super::core_state::node;
 use super::open_slots::find_presence;
 use crate::core::ServerCore;
-use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::{Connection, Hold};
 use bus::settings::{endpoint_kind, service};
@@ -22,11 +21,6 @@ pub(crate) static CLUSTER: Gate = Gate {
     when: When::Core(|core| core.cluster.is_some()),
     check,
 };
-
-/// Replicas try again after an error with this code.
-const NOT_COMPARED: CommandError = CommandError::new(
-    "LOADING This node has restarted, and its replicas may have more data than it has loaded",
-);
 
 /// The usual case of [`CLUSTER`], which it would admit: one key in a settled slot of a cluster that is ok, and no ASKING. `slot`
 /// is that of the key, if it is known.
@@ -67,7 +61,6 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
             spread.add(command, args);
         }
     });
-    let may_write = candidate.has_any(WRITES);
     let core = &mut *candidate.core;
     let (Some(cluster), Some(bus)) = (&mut core.cluster, &core.context.process.cluster) else {
         return Ok(());
@@ -75,17 +68,6 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     if matches!(kind, Kind::Publish | Kind::ShardPublish) && bus.holds_publishers() {
         cluster.has_held_publishers = true;
         return Err(Stop::Hold(Hold::Cluster));
-    }
-    if kind == Kind::Sync && !cluster.view.may_be_copied {
-        return Err(NOT_COMPARED.into());
-    }
-    if may_write && spread.first.is_none() && !cluster.view.may_be_copied {
-        core.context
-            .process
-            .replication
-            .guard
-            .lock()
-            .has_early_write = true;
     }
     if let Some(slot) = spread.first {
         let view = &cluster.view;

@@ -4,6 +4,8 @@ use crate::core::process::Process;
 use bus::LocalServer;
 use cluster::machine::{Machine, Member, Sync};
 use engine::time::SteadyMillis;
+use replication::DataVersion;
+use replication::lifecycle::Service;
 use replication::replica::LinkState;
 use storage::replication::replica::following::Report;
 
@@ -18,6 +20,22 @@ impl LocalServer for Process {
 
     fn offset(&self) -> u64 {
         self.replication.history().offset().0
+    }
+
+    fn version(&self) -> DataVersion {
+        self.replication.history().version().unwrap_or_default()
+    }
+
+    fn service(&self) -> Service {
+        self.replication.life.service()
+    }
+
+    fn report_shard(&self, machine: &Machine) {
+        self.replication.history().join(machine.group_mark());
+        if !machine.is_loading_files() {
+            let (census, mut life) = (machine.census(), self.replication.life.lock());
+            (life.census, life.needs_no_comparison) = (census, census.is_none());
+        }
     }
 
     fn sync(&self) -> Sync {

@@ -53,8 +53,9 @@ fn slots_to_clear(core: &mut ServerCore) -> Option<SlotSet> {
     node(&mut core.cluster).lost.as_ref()?;
     let is_paused = core.sessions.pause.what(core.context.steady).is_some();
     let is_loading = core.context.process.storage.loading.is_under_way();
+    let is_comparing = !crate::replication::lifecycle::may_write_unasked(&core.context);
     let cluster = node(&mut core.cluster);
-    if is_paused || is_loading || cluster.is_on_duty || cluster.spreading > 0 {
+    if is_paused || is_loading || is_comparing || cluster.is_on_duty || cluster.spreading > 0 {
         return None;
     }
     // A replica gets the data of its primary anyway. Slots that have returned keep their keys.

@@ -29,7 +29,7 @@ impl Facts for CoreContext {
         let state = &self.process.replication;
         let was_joined = state.following.report().is_some_and(|it| it.was_joined);
         let own = was_joined.then(|| state.history().id());
-        state.guard.is_foreign(own, history)
+        state.is_foreign(own, history)
     }
 
     fn followed_history(&self) -> Option<ReplicationId> {

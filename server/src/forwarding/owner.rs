@@ -39,7 +39,7 @@ use engine::command::traits::Traits;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use lua::Sha;
 use peers::link_login::{Grant, may_run};
-use replication::restart::Standing;
+use replication::lifecycle::Service;
 use runtime::clock::Instant;
 use runtime::net::{ConnId, PeerAddr};
 use runtime::waiting::Waiting;
@@ -374,7 +374,7 @@ fn control(candidate: &mut Candidate<'_>) -> Stop {
         b"SCAN" | b"OFFSET" => {
             let slot = args.get(2).and_then(|cursor| slot_of_cursor(cursor).ok());
             let process = &core.context.process;
-            let has_data = process.replication.guard.standing() == Standing::Trusted
+            let has_data = process.replication.life.service() == Service::Serving
                 && !process.storage.loading.is_under_way();
             let refusal = state_of(core).obstacle_for_all_keys(slot, has_data);
             return refusal.map_or(Stop::Admitted, |refusal| refuse(candidate, &refusal));

@@ -7,13 +7,17 @@ use crate::replication::refusals::{MASTERDOWN, is_stale, lacks_replicas};
 use crate::scripting::busy::SlowScript;
 use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
 use config::Settings;
+use replication::lifecycle::Service;
 use reports::http::{Turn, Vitals};
 
 /// Runs on the HTTP thread, also while cores hang. So it must not wait for a core.
 pub(super) fn vitals(process: &Process, settings: &Settings) -> Vitals {
     let (following, aof) = (&process.replication.following, &process.storage.append_only);
     let (core, at) = process.turns.oldest();
-    let is_loading = following.is_starting() || process.storage.loading.keeps_clients();
+    let service = process.replication.life.service();
+    let is_loading = following.is_starting()
+        || process.storage.loading.keeps_clients()
+        || service == Service::Loading;
     let refusals = [
         cannot_save(process, settings).then_some(CANNOT_SAVE),
         aof.has_failed_write().then(|| aof.refusal()).flatten(),
@@ -33,6 +37,7 @@ pub(super) fn vitals(process: &Process, settings: &Settings) -> Vitals {
             .iter()
             .map(SlowScript::remedy)
             .collect(),
+        may_lack_writes: matches!(service, Service::Comparing | Service::Yielding),
         awaits_cluster: process
             .cluster
             .as_ref()

@@ -10,9 +10,9 @@ use crate::cluster::transfer::tap_log;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::mail::{Answer, Mail, Request};
+use crate::replication::lifecycle::versions::count_batch;
 use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::record_fed;
-use crate::replication::restart::labels::label_after;
 use config::topic::append_only::AppendFsync;
 use engine::command::error::CommandError;
 use engine::effect::readers::Reader;
@@ -286,8 +286,10 @@ pub(crate) fn merge_log(core: &mut ServerCore) {
         tap_log(core, &batch);
         let context = &mut core.context;
         let excerpt = core.replication.feed_log(context, &batch);
-        let note = core.replication.note_after(context, &core.log, &batch);
-        let label = label_after(core, &batch);
+        let label = count_batch(core, &batch);
+        let note = core
+            .replication
+            .note_after(&core.context, &core.log, &batch);
         let context = &mut core.context;
         record_fed(context, batch.below);
         if context

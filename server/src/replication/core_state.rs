@@ -38,6 +38,8 @@ pub(crate) struct CoreReplication {
     pub(super) role_requests: RoleRequests,
     /// On core 0: the number of changes of role that have begun and not ended.
     pub(super) role_changes: usize,
+    /// On core 0: the work for the life cycle.
+    pub(super) life: super::lifecycle::Driver,
     /// On core 0: the link to the primary.
     pub(super) followed: Option<Box<Followed>>,
     /// On core 0: takeovers of a forced failover, which wait for the rest of the old primary's stream.

@@ -9,7 +9,9 @@
 //! Core 0 decides; the state is in [`storage::replication::state::ReplicationState`].
 
 use super::core_state::CoreReplication;
+use super::lifecycle::role_ordered;
 use super::pause_writes::{pause_writes, resume_writes};
+use super::replica::link::Followed;
 use super::replica::role::{begin_role_change, spread_role};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -20,9 +22,13 @@ use engine::command::error::CommandError;
 use engine::order::ShardId;
 use replication::Failover;
 use replication::failover::{Cause, Order, Refusal, Step, Target};
+use replication::lifecycle::Role;
 use runtime::waiting::Waiting;
 
 const NONE: CommandError = CommandError::new("ERR No failover in progress.");
+
+/// Time in milliseconds for which FAILOVER ABORT waits for the reply of a replica that has been asked to take over.
+const REPLY_WAIT: i64 = 500;
 
 impl CoreReplication {
     /// Checks the arguments and the role, and starts the failover. Returns the number of the attempt.
@@ -113,6 +119,7 @@ fn begin_handing_over(core: &mut ServerCore, target: Target, cause: Cause) {
             tracing::info!(peer = %target, "Failover to {target} time out exceeded, failing over.");
         }
     }
+    role_ordered(&mut core.context, Role::Replica);
     let host = Text::from(target.host.as_bytes());
     let port = target.port;
     let change = begin_role_change(core, Some(Primary { host, port }));
@@ -138,17 +145,27 @@ pub(super) fn end_failover(context: &mut CoreContext, has_taken_over: bool) {
     context.tell_one(ShardId(0), abort);
 }
 
-/// FAILOVER ABORT: this server stays the primary, or becomes it again.
+/// FAILOVER ABORT: this server stays the primary, or becomes it again. A replica that has been asked to take over may have done so
+/// already, so its reply is awaited for a moment. If it has taken over, the abort is too late.
 pub(crate) fn abort_failover_for(context: &mut CoreContext, waiting: Waiting) {
-    let abort = |core: &mut ServerCore| abort_failover(core, "Failover manually aborted");
-    context.ask_one(
-        ShardId(0),
-        abort,
-        move |core, was_under_way| match was_under_way {
-            true => core.reply_ok(waiting),
-            false => core.reply_to(waiting, |_, _| Err(NONE)),
-        },
-    );
+    let deadline = context.steady.0 + REPLY_WAIT;
+    let abort = move |core: &mut ServerCore| {
+        let is_under_way = core.context.process.replication.failover().is_under_way();
+        let is_asked = core
+            .replication
+            .followed
+            .as_deref()
+            .is_some_and(Followed::awaits_verdict);
+        let waits = is_under_way && is_asked && core.context.steady.0 < deadline;
+        (!waits).then(|| abort_failover(core, "Failover manually aborted"))
+    };
+    context.await_one(ShardId(0), abort, move |core, was_under_way| {
+        if was_under_way {
+            core.reply_ok(waiting);
+        } else {
+            core.reply_to(waiting, |_, _| Err(NONE));
+        }
+    });
 }
 
 /// Returns false if no failover was in progress.

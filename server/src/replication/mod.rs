@@ -8,13 +8,13 @@
 pub(crate) mod client_state;
 pub(crate) mod core_state;
 pub mod failover;
+pub(crate) mod lifecycle;
 pub mod members;
 pub(crate) mod named_primary;
 pub mod pause_writes;
 pub mod primary;
 pub(crate) mod refusals;
 pub mod replica;
-pub mod restart;
 pub(crate) mod successor;
 
 use crate::core::modules::Module;

@@ -6,7 +6,7 @@ use crate::replication::replica::role::{Requester, change_role};
 use config::topic::replication::Primary;
 use peers::login::{Login, shown};
 use peers::named_primary::{Answer, Inquiry, Named, leads_here};
-use replication::restart::Standing;
+use replication::lifecycle::{Census, Service};
 use runtime::waiting::Waiting;
 
 /// Begins the corrections, after the data is loaded.
@@ -26,46 +26,62 @@ fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
             Err(error) => return tracing::warn!("Can't ask the Sentinels again: {error}"),
         };
         let replication = &core.context.process.replication;
-        // A server that has found the named address to be its own still needs the answers, to wait for its replicas.
-        if !replication.following.is_replica() && replication.guard.standing() != Standing::Trusted
-        {
-            inquiry.role = None;
-        }
-        let is_overruled = replication.guard.is_ordered()
-            || replication.failover().is_under_way()
-            || core.context.settings.replication.replicaof != inquiry.role;
+        // The role may have changed since the last answer, for example because the named address has turned out to be this server's.
+        let is_fetching = replication.life.lock().cycle().is_fetching();
+        inquiry.role = core
+            .context
+            .settings
+            .replication
+            .replicaof
+            .clone()
+            .filter(|_| !is_fetching);
+        let is_overruled =
+            replication.guard.lock().is_ordered || replication.failover().is_under_way();
         if let Some(answer) = answer.filter(|_| !is_overruled) {
             take_answer(&mut core.context, &mut inquiry, answer);
         }
         let replication = &core.context.process.replication;
-        let is_undecided = match replication.following.is_replica() {
-            true => inquiry.is_primary_failing(),
-            false => matches!(
-                replication.guard.standing(),
-                Standing::Waiting | Standing::Outdated
-            ),
-        };
-        match !is_overruled && (inquiry.is_early() || is_undecided) {
-            true => ask_again(&mut core.context, inquiry),
-            false => replication.guard.record_answer(0, false),
+        let is_undecided = replication.life.service() != Service::Serving
+            || replication.following.is_replica() && inquiry.is_primary_failing();
+        if !is_overruled && (inquiry.is_early() || is_undecided) {
+            ask_again(&mut core.context, inquiry);
+        } else {
+            record_answer(&core.context, Census::default(), false);
         }
     });
 }
 
+fn record_answer(context: &CoreContext, census: Census, is_primary_failing: bool) {
+    let replication = &context.process.replication;
+    replication.guard.lock().is_primary_failing = is_primary_failing;
+    replication.life.lock().census = Some(census);
+}
+
 fn take_answer(context: &mut CoreContext, inquiry: &mut Inquiry, answer: Answer) {
-    let guard = &context.process.replication.guard;
-    guard.record_answer(answer.named.replicas, answer.named.is_failing);
+    record_answer(context, answer.named.census, answer.named.is_failing);
     // A replica that has had a link is promoted by the Sentinels, or not at all.
-    let may_lead = guard.standing() != Standing::Trusted;
+    let may_lead = !context
+        .process
+        .replication
+        .life
+        .lock()
+        .cycle()
+        .is_confirmed();
     if inquiry.take_answer(&answer, may_lead) {
         follow_named(context, inquiry.role.clone());
         if !answer.is_own {
             check_address(context, answer.named);
         }
     }
+    if inquiry.is_named_by_majority() {
+        super::lifecycle::named(context);
+    }
 }
 
 fn follow_named(context: &mut CoreContext, primary: Option<Primary>) {
+    if primary.is_some() {
+        super::lifecycle::demoted(context);
+    }
     change_role(
         context,
         primary,

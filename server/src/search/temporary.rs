@@ -106,6 +106,7 @@ fn may_expire(context: &CoreContext) -> bool {
     !shard.keeps_expired(context.now)
         && !context.process.storage.loading.is_under_way()
         && !shard.host.has_other_nodes()
+        && crate::replication::lifecycle::may_write_unasked(context)
 }
 
 /// Takes the next step in the deletion of an index that has ended.

@@ -5,6 +5,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::log::shipping::complete_log;
+use crate::replication::lifecycle::versions::count_unrecorded_writes;
 use crate::replication::replica::link::{pause_stream, resume_stream};
 use config::identity;
 use engine::order::{Exclusive, ShardId, ShardTask};
@@ -15,6 +16,7 @@ use persistence::snapshot::chunk::{Chunk, Encoding};
 use persistence::snapshot::header::Header;
 use replication::position::Position;
 use replication::primary::Content;
+use replication::version::Counter;
 use runtime::clock::since_epoch;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Sender};
@@ -39,6 +41,8 @@ struct Beginning {
     transfer: Arc<Transfer>,
     /// Replication position at the cut, if the server has a replication history.
     position: Option<Position>,
+    /// Version of the data at the cut, if the server keeps one and the snapshot has all data.
+    counter: Option<Counter>,
     /// Sources of the function libraries at the cut.
     functions: Vec<Vec<u8>>,
     began: Began,
@@ -100,6 +104,7 @@ pub fn begin_save(
         job,
         transfer,
         position: None,
+        counter: None,
         functions: Vec::new(),
         began: Box::new(began),
         then: Box::new(then),
@@ -109,49 +114,34 @@ pub fn begin_save(
 
 fn prepare_cut(context: &mut CoreContext, mut beginning: Beginning) {
     let state = &context.process.replication;
-    let has_history = beginning.job.purpose.is_dump() && state.primary().backlog().is_some();
-    match context.process.replication.following.is_replica() {
-        true => pause_stream(context, |core, position| {
+    let purpose = beginning.job.purpose;
+    let has_position = purpose.is_dump() && state.primary().backlog().is_some();
+    let has_version = purpose != Purpose::Slots && state.history().version().is_some();
+    if state.following.is_replica() {
+        pause_stream(context, |core, position| {
             beginning.position = position;
             lock_and_cut(&mut core.context, beginning);
-        }),
-        false if has_history => lock_and_cut_history(context, beginning),
-        false => {
-            let is_compared = state.guard.group().is_some() || is_offset_compared(context);
-            if beginning.job.purpose.is_dump() && is_compared {
-                // Replicas that left before the backlog was freed must not look newer after a restart.
-                // The offset has not counted the writes since, so each snapshot is a history of its own.
-                // It keeps the descent, by which the replicas of later full syncs are known to be newer.
-                let history = state.history().clone();
-                beginning.position = Some(Position {
-                    id: state.new_id().beside(history.id()),
-                    offset: history.offset(),
-                    db: Default::default(),
-                    origin: None,
-                });
-            }
-            lock_and_cut(context, beginning)
-        }
+        });
+    } else if has_position || has_version {
+        lock_and_cut_history(context, beginning, has_position);
+    } else {
+        lock_and_cut(context, beginning);
     }
 }
 
-/// True if this server has an offset, which a restart would compare with those of its replicas.
-pub(crate) fn is_offset_compared(context: &CoreContext) -> bool {
-    let state = &context.process.replication;
-    (context.process.cluster.is_some() || state.guard.group().is_some())
-        && state.history().offset().0 > 0
-}
-
-/// Cuts the data of a primary. With all keys locked, it first completes the replication stream, so that the position in the
-/// header matches the data.
-fn lock_and_cut_history(context: &mut CoreContext, mut beginning: Beginning) {
-    context.lock_everything(NO_CLIENT, Caller::default(), |core, exclusive, _| {
+/// Cuts the data of a primary. With all keys locked, it first completes the replication stream, so that the position and the version in
+/// the header match the data.
+fn lock_and_cut_history(context: &mut CoreContext, mut beginning: Beginning, has_position: bool) {
+    context.lock_everything(NO_CLIENT, Caller::default(), move |core, exclusive, _| {
         complete_log(&mut core.context, move |core| {
             let is_last = beginning.job.purpose == Purpose::Final;
-            let position = move |core: &mut ServerCore| own_position(core, is_last);
+            let position = move |core: &mut ServerCore| {
+                count_unrecorded_writes(core);
+                has_position.then(|| own_position(core, is_last))
+            };
             core.context
                 .ask_one(ShardId(0), position, move |core, found| {
-                    beginning.position = Some(found);
+                    beginning.position = found;
                     cut_snapshot(&mut core.context, exclusive, beginning);
                 });
         });
@@ -175,6 +165,9 @@ fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: 
     }
     let (sender, chunks) = mpsc::channel();
     let has_keys = beginning.job.form.content == Content::Everything;
+    if has_keys && beginning.job.purpose != Purpose::Slots {
+        beginning.counter = context.process.replication.history().counter();
+    }
     let cut = Cutting {
         has_keys,
         transfer: beginning.transfer.clone(),
@@ -212,6 +205,7 @@ fn start_writer(
         job,
         transfer,
         position,
+        counter,
         functions,
         began,
         then,
@@ -221,7 +215,10 @@ fn start_writer(
     context.process.storage.saves.was_cut(transfer.cut().keys());
     // After its last snapshot a replica must acknowledge no more writes.
     let is_paused = context.process.replication.following.is_replica() && position.is_some();
-    let header = snapshot_header(context, &job, &transfer, position, functions);
+    let mut header = snapshot_header(context, &job, &transfer, position, functions);
+    header
+        .aux
+        .extend(counter.map(|counter| (Counter::AUX_FIELD, counter.to_string())));
     if is_paused && job.purpose != Purpose::Final {
         resume_stream(context);
     }

@@ -280,7 +280,7 @@ class WithVoters(PlainTest):
                     self.primary.ask("SAVE")
                 copy.stop(signal.SIGKILL)
                 self.write(self.primary, "new", 1)
-                # Without a snapshot to compare it with, the late replica's position counts as 1.
+                # Heartbeats give the copy the higher offset. Without a snapshot the primary counts from 0 again.
                 newer_offset = late.figure("master_repl_offset") if has_snapshot else 1
                 for node in (late, self.primary):
                     node.stop(signal.SIGKILL)
@@ -316,7 +316,7 @@ class WithVoters(PlainTest):
         self.assert_value("new")
 
     @needs_firewall
-    def test_a_replica_whose_stream_seems_open_after_a_power_cut_is_not_taken_for_a_copy(self) -> None:
+    def test_a_replica_whose_stream_seems_open_after_a_power_cut_is_heard(self) -> None:
         stale, newest = self.form(2, "--appendonly", "yes")
         self.write(self.primary, "old", 2)
         self.primary.ask("SAVE")
@@ -330,8 +330,7 @@ class WithVoters(PlainTest):
             shutil.rmtree(self.primary.folder / "appendonlydir")
             for node in (self.primary, stale):
                 node.start()
-            until("the stale replica to refuse its primary", lambda: "less data" in stale.log.read_text())
-            self.assertEqual(newest.fields("INFO", "replication")["master_link_status"], "up")
+            self.await_giving_way()
             for node in self.voters:
                 node.start()
             self.assert_value("new")
@@ -354,7 +353,10 @@ class WithVoters(PlainTest):
             node.start()
 
     def await_giving_way(self) -> None:
-        until("the primary to give way", lambda: "is asked to take over" in self.primary.log.read_text())
+        until("the primary to give way", lambda: self.is_yielding(self.primary))
+
+    def is_yielding(self, node: PlainNode) -> bool:
+        return "so that the replica replaces it" in node.log.read_text()
 
     def test_a_primary_that_stops_before_it_has_served_is_not_trusted_later(self) -> None:
         files = (["--appendonly", "no", "--save", "3600 1"], ["--appendonly", "yes"])
@@ -441,8 +443,7 @@ class WithVoters(PlainTest):
         shutil.rmtree(successor.folder / "appendonlydir")
         for node in (successor, self.primary, stale):
             node.start()
-        for node in (self.primary, stale):
-            until(f"{node} to compare its data", lambda node=node: "with less data than this replica has" in node.log.read_text())
+        until("the successor to give way", lambda: self.is_yielding(successor))
         for node in self.voters:
             node.start()
         self.assert_value("new")

@@ -118,8 +118,7 @@ impl LiveNode {
                 std::thread::sleep(Duration::from_millis(2));
             }
             self.last_tick = next_tick;
-            let source = None;
-            self.feed(Event::Replication(Replication { offset: 0, source }));
+            self.feed(Event::Replication(Replication::default()));
             self.feed(Event::Tick);
         }
         false

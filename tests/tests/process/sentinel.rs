@@ -422,7 +422,6 @@ fn pair_with_lost_aof(name: &str, files: &Scene) -> Pair {
 fn a_snapshot_in_place_of_a_lost_aof_is_outdated_at_each_start() {
     let files = Scene::new("lost-aof-files");
     let mut pair = pair_with_lost_aof("lost-aof", &files);
-    // A replica that reports late has the label written anew, which a kill could overtake.
     let _ = connect(pair.primary.address()).ask("SHUTDOWN");
     pair.primary.restart();
     pair.until_primary_is_outdated();
@@ -473,13 +472,7 @@ fn the_aof_of_a_restarted_replica_outdates_an_older_snapshot() {
     let mut pair = pair_with_aof_on_replica("newer-aof");
     until("a snapshot is saved", || say(&pair.primary, "SAVE").is_ok());
     assert_restarted_replica_keeps_a_write(&mut pair);
-    let position = info(
-        &mut connect(pair.replica.address()),
-        "replication",
-        "slave_aof_position",
-    );
-    assert!(position.contains('@'), "{position}");
-    // The position outlasts a rewrite without a link.
+    // The version outlasts a rewrite without a link.
     rewrite_aof(&pair.replica);
     pair.primary.kill();
     pair.replica.kill();
@@ -598,17 +591,94 @@ fn an_aof_that_was_rewritten_without_keys_is_no_loss() {
 
 #[test]
 #[ignore = "starts processes"]
-fn an_empty_aof_that_was_turned_off_is_not_trusted_even_after_a_rewrite() {
+fn an_aof_that_was_turned_off_is_outdated_by_later_writes_even_after_a_rewrite() {
     let mut pair = pair_with_empty_aof("closed-aof");
     assert!(say(&pair.primary, "CONFIG SET appendonly no").is_ok());
-    assert!(say(&pair.primary, "SET a 1").is_ok());
+    assert!(say(&pair.primary, "SET a 3").is_ok());
+    pair.replica.restart();
+    until("the replica has the write", || {
+        let reply = connect(pair.replica.address()).ask("GET a");
+        reply.is_ok_and(|reply| reply.number() == Some(3))
+    });
     let _ = connect(pair.primary.address()).ask("SHUTDOWN");
     pair.primary.restart();
-    pair.replica.restart();
     pair.until_primary_is_outdated();
     rewrite_aof(&pair.primary);
     pair.restart_primary();
     pair.until_primary_is_outdated();
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_primary_fetches_the_newer_data_of_a_replica_that_is_never_promoted() {
+    let mut pair = Pair::start("fetch", Watcher::Darter, &["--replica-priority", "0"]);
+    pair.restart_primary();
+    pair.until_primary_is_outdated();
+    until("the primary has the key, and accepts writes", || {
+        let reply = connect(pair.primary.address()).ask("INCR a");
+        reply.is_ok_and(|reply| {
+            reply
+                .number()
+                .inspect(|number| assert_eq!(*number, 2))
+                .is_some()
+        })
+    });
+    until("the replica follows", || {
+        let reply = connect(pair.replica.address()).ask("GET a");
+        reply.is_ok_and(|reply| reply.number() == Some(2))
+    });
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn the_end_of_a_temporary_index_is_no_write_that_outranks_a_replica() {
+    let mut pair = Pair::start("temporary", Watcher::Darter, &["--replica-priority", "0"]);
+    let mut client = connect(pair.primary.address());
+    let create = "FT.CREATE brief ON HASH PREFIX 1 doc: TEMPORARY 2 SCHEMA title TEXT";
+    for command in [create, "SAVE", "SET a 2"] {
+        assert!(ask(&mut client, command).is_ok());
+    }
+    assert_eq!(ask(&mut client, "WAIT 1 0"), Reply::Integer(1));
+    pair.restart_primary();
+    pair.until_primary_is_outdated();
+    until("the primary serves the newer value", || {
+        let reply = connect(pair.primary.address()).ask("GET a");
+        let value = reply.ok().and_then(|reply| reply.number());
+        value.inspect(|value| assert_eq!(*value, 2)).is_some()
+    });
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn only_a_primary_that_its_sentinels_have_named_numbers_a_term_by_the_clock() {
+    let mut pair = Pair::start("unnamed", Watcher::Darter, &[]);
+    let term = |server: &Server| -> u64 {
+        let report = say(server, "INFO replication").to_string();
+        let (_, rest) = report.split_once(",term=").expect("it has had a write");
+        rest.split(',').next().unwrap().parse().unwrap()
+    };
+    let first = term(&pair.primary);
+    assert!(say(&pair.primary, "SAVE").is_ok());
+    pair.sentinel.kill();
+    pair.replica.kill();
+    pair.primary.kill();
+    pair.primary.restart();
+    assert!(say(&pair.primary, "SET stray 1").is_ok());
+    until("the next term begins", || term(&pair.primary) != first);
+    assert_eq!(term(&pair.primary), first + 1);
+    pair.sentinel.restart();
+    until("the clock counts", || term(&pair.primary) > first + 1000);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_sentinel_follows_the_failover_of_a_client() {
+    let pair = Pair::start("by-client", Watcher::Darter, &[]);
+    // Otherwise the former primary would soon count as down, and the Sentinel would follow for that reason.
+    let patient = format!("SENTINEL SET {NAME} down-after-milliseconds 600000");
+    assert!(say(&pair.sentinel, &patient).is_ok());
+    assert!(say(&pair.primary, "FAILOVER").is_ok());
+    pair.until_replica_takes_over();
 }
 
 fn assert_restarted_replica_keeps_a_write(pair: &mut Pair) {
@@ -623,10 +693,9 @@ fn assert_restarted_replica_keeps_a_write(pair: &mut Pair) {
     assert_eq!(say(&pair.replica, "GET b").number(), Some(2));
 }
 
-/// Even without persistence, a replica keeps the snapshot of its full copy.
 #[test]
 #[ignore = "starts processes"]
-fn soak_a_promoted_replica_that_restarts_from_its_first_copy_is_replaced() {
+fn soak_a_promoted_replica_that_restarts_without_files_is_replaced() {
     let mut pair = Pair::start("first-copy", Watcher::Darter, &[]);
     assert!(say(&pair.sentinel, &format!("SENTINEL FAILOVER {NAME}")).is_ok());
     pair.until_replica_takes_over();
@@ -671,10 +740,9 @@ fn soak_a_replica_that_loads_its_files_later_takes_over() {
 #[ignore = "starts processes"]
 fn soak_an_empty_primary_serves_if_no_replica_has_data() {
     let mut pair = Pair::start("no-data", Watcher::Darter, &[]);
-    let mut client = connect(pair.primary.address());
-    assert!(ask(&mut client, "FLUSHALL").is_ok());
-    assert_eq!(ask(&mut client, "WAIT 1 0"), Reply::Integer(1));
+    pair.replica.kill();
     pair.restart_primary();
+    pair.replica.restart();
     assert!(say(&pair.primary, "SET a 2").is_ok());
     until("the replica follows", || {
         say(&pair.replica, "GET a").number() == Some(2)

@@ -183,49 +183,51 @@ fn a_copy_of_an_outdated_primary_is_promoted_only_if_that_dies() {
     }
 }
 
-#[test]
-fn a_copy_of_an_outdated_primary_is_known_by_its_aof() {
-    let mut world = alone(IN_GROUP);
-    world.fake(REPLICAS[0]).lines = "slave_aof_position:90@aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n\
-                                     sentinel_group:m\r\n# Keyspace\r\ndb0:keys=1\r\n";
-    world.fake(REPLICAS[1]).priority = 0;
-    world.run(12_000);
-    world.fake(PRIMARY).lines = "master_replid:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n\
-                                 sentinel_group:m\r\nmaster_outdated:1\r\n";
-    world.fake(PRIMARY).errors.insert("PING", "OUTDATED");
-    world.run(5000);
-    assert_eq!(world.primary(), PRIMARY);
+/// The lines of a replica that has restarted with this version.
+macro_rules! restarted_with {
+    ($term:literal, $writes:literal) => {
+        concat!(
+            "data_version:has_data=1,group=aaaaaaaa,term=",
+            $term,
+            ",writes=",
+            $writes,
+            "\r\nmaster_link_down_since_seconds:-1\r\nsentinel_group:m\r\n# Keyspace\r\n"
+        )
+    };
 }
 
 #[test]
-fn the_position_of_an_aof_counts_only_in_a_related_history() {
-    let related = "slave_aof_position:90@aaaaaaaaaaaaaaaa111111111111111111111111\r\n";
-    let unrelated = "slave_aof_position:90@bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb\r\n";
-    for (lines, promoted) in [(related, REPLICAS[1]), (unrelated, REPLICAS[0])] {
-        let mut world = alone("master_replid:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n");
-        world.fake(REPLICAS[0]).offset = 50;
-        world.fake(REPLICAS[1]).lines = lines;
-        world.kill(PRIMARY);
+fn only_newer_data_replaces_an_outdated_primary() {
+    for (lines, promoted) in [
+        (restarted_with!(1, 4), PRIMARY),
+        (restarted_with!(1, 5), PRIMARY),
+        (restarted_with!(1, 6), REPLICAS[0]),
+    ] {
+        let mut world = alone(IN_GROUP);
+        world.fake(REPLICAS[0]).lines = lines;
+        world.fake(REPLICAS[1]).priority = 0;
+        world.run(12_000);
+        world.fake(PRIMARY).lines = "data_version:has_data=1,group=aaaaaaaa,term=1,writes=5\r\n\
+                                     sentinel_group:m\r\nmaster_outdated:1\r\n";
+        world.fake(PRIMARY).errors.insert("PING", "OUTDATED");
         world.run(5000);
         assert_eq!(world.primary(), promoted);
     }
 }
 
 #[test]
-fn against_an_empty_primary_any_aof_counts_unless_a_replica_has_kept_running() {
-    const FROM_SNAPSHOT: &str =
-        "master_link_down_since_seconds:-1\r\nsentinel_group:m\r\n# Keyspace\r\ndb0:keys=1\r\n";
-    const FROM_AOF: &str = "slave_aof_position:90@bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb\r\n\
-        master_link_down_since_seconds:-1\r\nsentinel_group:m\r\n# Keyspace\r\ndb0:keys=1\r\n";
-    for (rival, promoted) in [(FROM_SNAPSHOT, REPLICAS[1]), (IN_GROUP, REPLICAS[0])] {
+fn the_newest_version_wins_whatever_the_offsets_are() {
+    for (rival, promoted) in [
+        (restarted_with!(1, 9), REPLICAS[1]),
+        (restarted_with!(2, 1), REPLICAS[1]),
+        (restarted_with!(2, 2), REPLICAS[0]),
+    ] {
         let mut world = alone(IN_GROUP);
-        world.fake(REPLICAS[0]).offset = 50;
+        world.fake(REPLICAS[0]).offset = 5000;
         world.fake(REPLICAS[0]).lines = rival;
-        world.fake(REPLICAS[1]).lines = FROM_AOF;
+        world.fake(REPLICAS[1]).lines = restarted_with!(2, 2);
         world.run(12_000);
-        world.fake(PRIMARY).lines = "master_replid:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n\
-                                     sentinel_group:m\r\nmaster_outdated:1\r\n# Keyspace\r\n";
-        world.fake(PRIMARY).errors.insert("PING", "OUTDATED");
+        world.kill(PRIMARY);
         world.run(5000);
         assert_eq!(world.primary(), promoted);
     }

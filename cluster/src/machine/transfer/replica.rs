@@ -132,7 +132,7 @@ impl Machine {
             && (!record.is_durable || self.are_transfers_saved())
         {
             record.doubt = Doubt::Open;
-            let is_reached = is_export || self.data_offset() >= record.requested;
+            let is_reached = is_export || self.has_stream_up_to(record.requested);
             let number = if is_reached { record.requested } else { 0 };
             if record.confirmed.replace(number) != Some(number) || is_tick {
                 self.send_note(&id, &record.job, Step::Recorded(number));

@@ -204,6 +204,7 @@ impl Bus {
             self.server.advise(&self.machine);
         }
         self.on(Event::Replication(self.role.replication(&*self.server)));
+        self.server.report_shard(&self.machine);
     }
 
     fn tick(&mut self) {
@@ -317,10 +318,11 @@ impl Bus {
                     self.on(Event::WritesPaused { offset });
                 }
             }
-            ToBus::Loaded(stored) => {
-                self.account_for_keys(&stored.slots);
+            ToBus::Loaded(slots) => {
+                self.account_for_keys(&slots);
                 self.report_replication();
-                self.on(Event::Loaded(&stored));
+                self.on(Event::Loaded(&slots));
+                self.server.report_shard(&self.machine);
             }
             ToBus::Definitions(summary) => self.on(Event::Definitions(summary)),
             ToBus::Reached(source) => self.on(Event::Reached(source)),

@@ -43,8 +43,12 @@ impl Role {
             0 => server.sync(),
             _ => Sync::Waiting,
         };
+        // The service is read first, so that the version is not that of the time before the load.
+        let service = server.service();
         Replication {
             offset: server.offset(),
+            version: server.version(),
+            service,
             source: self.primary.map(|primary| (primary, sync)),
         }
     }

@@ -34,8 +34,9 @@ impl Inquiry {
             epoch: 0,
             primary: self.role.clone()?,
             is_failing: false,
-            replicas: 0,
+            census: Default::default(),
             listed: Vec::new(),
+            has_majority: false,
         };
         Some(self.named.clone().unwrap_or(configured))
     }

@@ -33,6 +33,8 @@ pub struct Vitals {
     pub busy: Option<&'static str>,
     /// A sentence on each slow script, with its client and the way to end it.
     pub slow_scripts: Vec<String>,
+    /// True on a restarted primary that serves nothing, because a replica has or may have newer data.
+    pub may_lack_writes: bool,
     /// True on a node that has not been in a working cluster yet.
     pub awaits_cluster: bool,
     /// The error that clients get because of the disk or a lost primary.
@@ -83,6 +85,11 @@ impl Probes {
         self.check_cores(vitals.oldest_turn, vitals.hanging_millis)?;
         if vitals.awaits_cluster {
             return Err("CLUSTERDOWN This node has not joined a working cluster yet".into());
+        }
+        if vitals.may_lack_writes {
+            return Err(
+                "OUTDATED This primary has restarted, and a replica may have newer data".into(),
+            );
         }
         if let Some(refusal) = &vitals.refusal {
             return Err(refusal.line().into());

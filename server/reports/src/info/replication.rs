@@ -3,6 +3,7 @@
 use super::families::{Family, Labels, gauge};
 use super::{Report, Text};
 use engine::time::SteadyMillis;
+use replication::lifecycle::Service;
 use replication::primary::Replica;
 use replication::replica::LinkState;
 use replication::{Primary, ReplicationId, ReplicationOffset, members};
@@ -22,15 +23,11 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     let state = &report.storage.replication;
     let failover = state.failover().name();
     let member = member(report);
-    let restart_claims = match state.following.is_replica() {
-        true => Vec::new(),
-        false => state.guard.claimants(),
-    };
-    let is_outdated = !restart_claims.is_empty();
-    let source = state.guard.source();
-    let is_unchanged = report.sum.gauges.changes <= state.guard.lock().first_changes;
     let mut claimants = state.members.ahead();
-    claimants.extend(restart_claims);
+    let life = state.life.lock();
+    let is_outdated = life.cycle().service() == Service::Yielding;
+    claimants.extend(life.cycle().claimants().cloned());
+    drop(life);
     let primary = state.primary();
     match state.following.report() {
         Some(following) => write_link(report, &following, text),
@@ -61,16 +58,8 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     text.line("second_repl_offset", second)
         .gauge("redis_second_repl_offset");
     backlog(report, &primary, text);
-    // Replicas of a cluster would otherwise take a lack of keys for a loss.
-    if source.is_aof_of_primary() {
-        text.switch("master_loaded_own_aof", true);
-    }
-    // Replicas of a cluster compare their own files with it, as they do with `master_replid2` after a start from the snapshot itself.
-    if let Some(position) = source
-        .aof_position()
-        .filter(|_| source.is_adopted_snapshot() && is_unchanged)
-    {
-        text.line("aof_snapshot_position", position.to_string());
+    if let Some(version) = history.version() {
+        text.line("data_version", version.to_string());
     }
     if let Some(group) = state.guard.group() {
         text.line("sentinel_group", group);
@@ -78,16 +67,6 @@ pub(super) fn write(report: &Report, text: &mut Text) {
             text.line("announced_host", host.as_bytes().escape_ascii());
         }
         text.switch("master_outdated", is_outdated);
-        // Sentinels must not prefer data that a full sync is about to replace.
-        let is_related = state
-            .following
-            .report()
-            .is_some_and(|link| !link.is_unrelated);
-        // The position of a former primary counts writes that the group has discarded.
-        let is_comparable = is_related && !source.is_aof_of_primary();
-        if let Some(position) = source.aof_position().filter(|_| is_comparable) {
-            text.line("slave_aof_position", position.to_string());
-        }
     }
     if let Some((counted, member)) = member {
         text.switch("member_elected", counted.is_some());

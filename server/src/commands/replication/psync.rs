@@ -4,10 +4,11 @@
 use super::FLAGS;
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
+use crate::replication::lifecycle::{may_fetch, role_ordered};
 use crate::replication::members::on_primary::admit_member;
 use crate::replication::primary::probes::probe_before_sync;
 use crate::replication::replica::drain_old_primary::await_stream_end;
-use crate::replication::replica::role::{Requester, change_role_then};
+use crate::replication::replica::role::{Requester, change_role, change_role_then};
 use crate::sessions::Connection;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -16,10 +17,10 @@ use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
-use engine::command::traits::Traits;
 use engine::keyspace::sizes::SizedType;
 use engine::packed::listpack::Backlens;
 use engine::resp::reply::ReplyWriter;
+use replication::lifecycle::Role;
 use replication::primary::needs::REDIS_8_8;
 use replication::primary::{Product, ResyncRequest};
 use replication::{ReplicationId, ReplicationOffset};
@@ -32,7 +33,7 @@ const SYNC_FLAGS: Flags = FLAGS.union(Flags::NO_ASYNC_LOADING).union(Flags::NO_M
 
 /// PSYNC history offset
 pub(super) const PSYNC: Command = row(
-    Head::server("psync", Route::Refused).with(Traits::STARTS_SYNC),
+    Head::server("psync", Route::Refused),
     &Handler(psync),
     Arity::AtLeast(3),
     SYNC_FLAGS,
@@ -50,7 +51,7 @@ pub(super) const PSYNC: Command = row(
 
 /// SYNC
 pub(super) const SYNC: Command = row(
-    Head::server("sync", Route::Refused).with(Traits::STARTS_SYNC),
+    Head::server("sync", Route::Refused),
     &Handler(sync),
     Arity::Exactly(1),
     SYNC_FLAGS,
@@ -199,17 +200,41 @@ fn take_over(call: &mut Call<'_>, request: Option<ResyncRequest>) -> Done {
         client: Some(id),
         text: format!("failover id={id} addr={}", call.connection.socket.peer),
     };
-    let then = move |core: &mut ServerCore, waiting| begin_late(core, conn, waiting, Some(request));
+    let former = call.core.context.settings.replication.replicaof.clone();
     let waiting = call.waiting;
     await_stream_end(&mut call.core.context, request.offset, move |core| {
-        // The sender may have disconnected and given up the failover meanwhile. Then it is still the primary.
-        match core.context.connections.get(conn) {
-            None => {}
-            Some(sender) if has_hung_up(sender.socket.descriptor) => core.kill(conn),
-            Some(_) => change_role_then(&mut core.context, None, from.clone(), waiting, then),
+        if has_given_up(core, conn) {
+            return;
         }
+        role_ordered(&mut core.context, Role::Primary);
+        let (former, requester) = (former.clone(), from.clone());
+        change_role_then(
+            &mut core.context,
+            None,
+            from.clone(),
+            waiting,
+            move |core, waiting| {
+                // The change of role may have waited long for its locks, as behind a slow script.
+                if has_given_up(core, conn) {
+                    return change_role(&mut core.context, former, requester, Waiting::NoReply);
+                }
+                begin_late(core, conn, waiting, Some(request));
+            },
+        );
     });
     Ok(Answered::Later)
+}
+
+/// True if the sender of PSYNC with FAILOVER has disconnected. It may then have aborted the failover, and be the primary still.
+fn has_given_up(core: &mut ServerCore, conn: ConnId) -> bool {
+    let Some(sender) = core.context.connections.get(conn) else {
+        return true;
+    };
+    let is_gone = has_hung_up(sender.socket.descriptor);
+    if is_gone {
+        core.kill(conn);
+    }
+    is_gone
 }
 
 fn begin(
@@ -226,7 +251,9 @@ fn begin(
             "NOMASTERLINK Can't SYNC while failing over",
         ));
     }
-    if core.context.process.replication.following.role() == ReplicationRole::Disconnected {
+    if core.context.process.replication.following.role() == ReplicationRole::Disconnected
+        && !may_fetch(&core.context, connection.replication.introduction())
+    {
         return Err(NO_LINK);
     }
     if !connection.pipeline.is_idle() || !connection.out.is_empty() {

@@ -165,30 +165,11 @@ fn awaits_flush(core: &mut ServerCore, attempt: Attempt) -> bool {
         && context.steady.0 < attempt.deadline.0 + FLUSH_GRACE
 }
 
-/// True if a save would only store the loaded data under a later history, which the next start would take for newer than the
-/// data of a restarted replica.
-fn has_unserved_snapshot(core: &ServerCore) -> bool {
-    let replication = &core.context.process.replication;
-    let is_primary = !replication.following.is_replica();
-    let file = core.context.settings.snapshot.dbfilename.as_path();
-    let state = replication.guard.lock();
-    let is_unserved_node = core.cluster.as_ref().is_some_and(|cluster| {
-        cluster.view.is_yielding || !cluster.view.may_be_copied && !state.has_early_write
-    });
-    let is_unserved = is_unserved_node || state.stage.has_unserved_snapshot();
-    drop(state);
-    // The file may have been removed, or `dir` changed.
-    let disk = &core.context.process.storage.disk;
-    is_primary && is_unserved && disk.status(file).is_ok_and(|found| found.is_file)
-}
-
 fn wants_last_snapshot(core: &ServerCore, options: ShutdownOptions) -> bool {
     let is_asked = match options.save {
         SaveOnSignal::Save => true,
         SaveOnSignal::Nosave => false,
-        SaveOnSignal::Default => {
-            !core.context.settings.snapshot.save.0.is_empty() && !has_unserved_snapshot(core)
-        }
+        SaveOnSignal::Default => !core.context.settings.snapshot.save.0.is_empty(),
     };
     // A Sentinel may share its directory with a server, whose file it must not replace.
     is_asked && !core.context.process.storage.loading.is_under_way() && core.sentinel.is_none()

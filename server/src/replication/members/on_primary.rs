@@ -5,16 +5,16 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::replication::core_state::CoreReplication;
+use crate::replication::lifecycle;
 use crate::replication::replica::link::{dismiss_replicas, kill_link};
-use crate::replication::restart;
 use crate::sessions::Connection;
 use engine::command::error::CommandError;
 use engine::order::{LogPosition, ShardId};
 use engine::time::SteadyMillis;
+use replication::lifecycle::{Claims, REUNION};
 use replication::members::reign::Fate;
 use replication::members::{Hello, Membership, Notice, Refusal, Shortage, Welcome};
 use replication::primary::{LogStatus, ResyncRequest};
-use replication::restart::{Claims, REUNION};
 use replication::{ReplicationOffset, Resync};
 use storage::replication::members::guests::{Guest, is_farewell_due, leave_as_guest};
 use storage::replication::members::shared::State;
@@ -103,7 +103,7 @@ fn end_membership(core: &mut ServerCore) {
     }
     let mut state = members.lock();
     if state.counted().is_none() {
-        restart::give_way(&mut core.context, state.ahead.replicas().cloned());
+        lifecycle::give_way(&mut core.context, state.ahead.replicas().cloned().collect());
     }
     members.resign(&mut state, Fate::Confirmed);
     (state.membership, state.guest) = (None, None);
@@ -239,9 +239,9 @@ pub(crate) fn admit_member(
     }
     // A replica whose `replicas-before-reply` was set to 0 no longer protects its newer data.
     if state.ahead.remove(&address) && connection.greeted().is_none() && state.counted().is_none() {
-        restart::give_way(context, [address]);
+        lifecycle::give_way(context, vec![address]);
     }
-    restart::admit(context, connection.replication.introduction(), request)?;
+    lifecycle::admit(context, connection.replication.introduction(), request)?;
     core.replication
         .probes
         .admit(context, &mut core.peers, connection, request)?;

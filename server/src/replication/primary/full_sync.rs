@@ -13,7 +13,6 @@ use crate::core::ServerCore;
 use crate::core::background::thread_result;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
-use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::{expect_member, request_member_tasks};
 use crate::snapshot::save::{begin_save, claim_snapshot};
 use config::Settings;
@@ -27,7 +26,7 @@ use std::sync::Arc;
 use storage::replication::primary::from_files::copy_file;
 use storage::replication::primary::link::{Reader, Supply};
 use storage::replication::primary::pipe::{Ending, Pipe, PipeWriter};
-use storage::replication::replica::load::deletes_sync_files;
+use storage::replication::replica::load::{deletes_sync_files, stays_without_dump};
 use storage::snapshot::job::{Destination, Ended, Job, Outcome, Purpose, record_from};
 
 /// Destination of the snapshot.
@@ -64,6 +63,8 @@ pub struct FullSync {
     way: Way,
     /// The parameters at its start, which name its file.
     settings: Arc<Settings>,
+    /// True if the dump file is deleted as soon as it is open for sending.
+    deletes_file: bool,
     form: SnapshotForm,
     /// True if its receivers want no stream, as `redis-cli --rdb` does. They share no snapshot with replicas: the slowest receiver
     /// sets the pace, and a replica would exceed its output limit while it waits for a slow backup.
@@ -88,10 +89,6 @@ impl CoreReplication {
 
     fn begin_full_sync(&mut self, context: &mut CoreContext) {
         let state = &context.process.replication;
-        // Members have exact positions instead.
-        if !waits_for_replicas(context) {
-            state.descend_from_aof();
-        }
         let mut primary = state.primary();
         let is_diskless = goes_to_sockets(context, &primary);
         let purpose = if is_diskless {
@@ -119,10 +116,6 @@ impl CoreReplication {
             // Without a backlog the offset has not counted all writes, so the history needs a new replication ID.
             let id = state.next_id();
             state.history().begin_anew(id);
-            if crate::snapshot::save::is_offset_compared(context) {
-                // The copy has to look newer than the snapshots from the time without a backlog.
-                state.history().advance(1);
-            }
         }
         state.note(&primary);
         drop(primary);
@@ -143,11 +136,14 @@ impl CoreReplication {
         job.form = form;
         job.at_cut = Some(record_from(mark, LogReader::Replicas));
         let start = None;
+        let deletes_file =
+            !is_diskless && stays_without_dump(&context.process.storage, &context.settings);
         self.full_sync = Some(FullSync {
             mark,
             history: context.process.replication.history().id(),
             way,
             settings: Arc::clone(&context.settings),
+            deletes_file,
             form,
             is_snapshot_only,
             members,
@@ -300,7 +296,7 @@ impl CoreReplication {
                     .and_then(|size| Ok((size, disk.open(path)?)));
                 match opened {
                     Ok((size, file)) if is_saved && is_here => {
-                        if deletes_sync_files(&context.settings) {
+                        if sync.deletes_file || deletes_sync_files(&context.settings) {
                             // Replicas get the deleted file through its open handle.
                             let _ = disk.remove(path);
                         }

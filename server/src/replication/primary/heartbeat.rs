@@ -8,6 +8,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::log::shipping::merge_log;
 use crate::replication::core_state::CoreReplication;
+use crate::replication::lifecycle;
 use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::run_member_tasks;
 use engine::effect::readers::Reader;
@@ -53,6 +54,8 @@ impl CoreReplication {
             && !context.process.replication.members.lock().is_handing_over
         {
             self.feed(context, PING, LogStatus::NoData);
+            // A replica that has come from an older file, or through a Redis, has missed the start of the term.
+            self.announce_version(context);
         }
     }
 
@@ -103,7 +106,8 @@ pub(crate) fn run_replica_tasks(core: &mut ServerCore) {
     run_member_tasks(core);
     let context = &mut core.context;
     keep_number_saved(&context.process.storage, &context.settings);
-    crate::replication::restart::run_tasks(context);
+    lifecycle::run_tasks(core);
+    let context = &mut core.context;
     if !context.process.replication.is_active() {
         return;
     }
@@ -207,11 +211,14 @@ fn forget_stream(context: &mut CoreContext) {
     state.history().begin_anew(id);
     state.note(&primary);
     drop(primary);
-    stop_stream(context);
+    // A server with a version records until its first write.
+    if state.history().version().is_none() {
+        stop_stream(context);
+    }
 }
 
 /// Stops recording writes for replicas, on all cores.
-fn stop_stream(context: &mut CoreContext) {
+pub(in crate::replication) fn stop_stream(context: &mut CoreContext) {
     let stop = |core: &mut ServerCore| {
         core.log.ship_log(&mut core.context);
         core.context

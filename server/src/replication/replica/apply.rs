@@ -36,7 +36,7 @@ use engine::user_data::UserData;
 use engine::value::json::Source;
 use replication::members::Notice;
 use replication::replica::under_way::{Tag, UnderWay};
-use replication::replica::{Unit, Units};
+use replication::replica::{Unit, Units, is_write};
 use runtime::net::ConnId;
 use runtime::waiting::Waiting;
 use std::collections::VecDeque;
@@ -77,6 +77,8 @@ pub struct Applying {
     awaits_transaction: bool,
     under_way: UnderWay,
     sent: Vec<u8>,
+    /// Number of submitted writes that the version of the data does not include yet.
+    uncounted: u64,
     /// True if an acknowledgement must be sent, as the primary requested one or the interval has passed.
     tells: bool,
     /// True if the stream comes from a group of which this server is a member. Replies there wait for its acknowledgements, so it
@@ -129,7 +131,12 @@ impl Applying {
 
     /// True if all complete units that were received have run. Units from a refused command on don't count, as they never run.
     pub(super) fn has_run_all(&self) -> bool {
-        !self.is_behind() && self.has_submitted_all() && self.under_way.is_empty()
+        !self.is_behind() && self.has_run_submitted()
+    }
+
+    /// True if every unit in the replication offset or in `sent` has run.
+    pub(super) fn has_run_submitted(&self) -> bool {
+        self.has_submitted_all() && self.under_way.is_empty()
     }
 
     /// Drops the bytes that were not submitted: the next connection brings them again.
@@ -216,6 +223,19 @@ impl CoreReplication {
 /// # Errors
 /// The stream is malformed.
 pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
+    let result = submit_units(core, applying);
+    if applying.uncounted > 0 {
+        let writes = std::mem::take(&mut applying.uncounted);
+        core.context
+            .process
+            .replication
+            .history()
+            .count_writes(writes, applying.sent.len());
+    }
+    result
+}
+
+fn submit_units(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
     loop {
         applying.awaits_earlier &= !applying.under_way.is_empty();
         applying.awaits_transaction &= !applying.under_way.is_empty();
@@ -235,8 +255,22 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
             return Ok(());
         };
         let size = bytes.len();
+        let has_write = match &unit {
+            Unit::Command(_, words) => is_write(words),
+            Unit::Exec(queue) => queue.iter().any(|queued| is_write(&queued.words.as_args())),
+            Unit::Asked | Unit::Notice(_) | Unit::Version(_) | Unit::Nothing => false,
+        };
         let admitted = match unit {
             Unit::Nothing => Ok(()),
+            Unit::Version(counter) => {
+                applying.uncounted = 0;
+                core.context
+                    .process
+                    .replication
+                    .history()
+                    .set_counter(counter);
+                Ok(())
+            }
             Unit::Notice(Notice::Invitation(name)) => {
                 take_invitation(&mut core.context, name);
                 Ok(())
@@ -273,7 +307,10 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
         match admitted {
             // The offset must not include it yet, as snapshots and acknowledgements would claim its effect.
             Ok(()) if applying.awaits_earlier => units.put_back(size),
-            Ok(()) => applying.sent.extend_from_slice(bytes),
+            Ok(()) => {
+                applying.sent.extend_from_slice(bytes);
+                applying.uncounted += u64::from(has_write);
+            }
             Err(refused) => {
                 // Snapshots record the database at the offset, which is that before the unit.
                 units.select(selected);
@@ -361,6 +398,7 @@ fn submit_run(context: &mut CoreContext, applying: &mut Applying) {
         units,
         under_way,
         last,
+        uncounted,
         ..
     } = applying;
     let (db, source, limits) = (
@@ -379,6 +417,7 @@ fn submit_run(context: &mut CoreContext, applying: &mut Applying) {
         warn_of_rounding(source, words);
         context.statistics.called(command);
         under_way.begin(Tag::new(command, 0));
+        *uncounted += u64::from(is_write(words));
         context.engine.add_recorded(&mut run, command, words);
         true
     });

@@ -129,6 +129,7 @@ fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
         }
         let following = &core.context.process.replication.following;
         following.set_json_source(loaded.brought.author.of_stream());
+        super::load::take_counter(&core.context, &loaded.brought, Some(known));
         replace_history(&mut core.context, Some(known));
         let take = |_| {
             Some(ShardTask::new(|shard: &mut Shard, now| {

@@ -1,6 +1,7 @@
 //! Gates of a replica: writes, and reads while its data may be stale.
 
 use crate::replication::refusals::{MASTERDOWN, NO_WRITES, is_read_only, is_stale};
+use crate::sessions::Hold;
 use crate::sessions::gates::{Gate, Stop, When};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -35,6 +36,17 @@ pub(crate) const REDIRECT: Gate = Gate {
             && candidate.core.cluster.is_none()
             && let Some(report) = following.report()
         {
+            // The other server is still a replica until it has taken over, and would send the client back.
+            if candidate
+                .core
+                .context
+                .process
+                .replication
+                .failover()
+                .is_under_way()
+            {
+                return Err(Stop::Hold(Hold::Pause));
+            }
             let (host, port) = (report.primary.host, report.primary.port);
             return Err(Stop::Redirect(CommandError::with(format!(
                 "REDIRECT {host}:{port}"

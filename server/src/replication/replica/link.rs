@@ -10,8 +10,8 @@ use crate::core::output::Output;
 use crate::peers::links::Owner;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::failover::end_failover;
+use crate::replication::lifecycle;
 use crate::replication::primary::full_sync::at_replica;
-use crate::replication::restart::labels::label_as_replica;
 use crate::sessions::Connection;
 use config::topic::replication::Primary;
 use engine::order::ShardId;
@@ -24,6 +24,7 @@ use replication::members::{Hello, MemberId, Welcome};
 use replication::position::Position;
 use replication::primary::LogStatus;
 use replication::replica::{Action, Introduction, Known, Link, LinkState};
+use replication::version::Offer;
 use replication::{ReplicationOffset, members};
 use runtime::net::ConnId;
 use std::time::Duration;
@@ -139,6 +140,21 @@ impl Followed {
     /// See [`Applying::has_submitted_all`].
     pub(in crate::replication) fn has_submitted_all(&self) -> bool {
         self.applying.has_submitted_all()
+    }
+
+    /// True while the primary has not replied to PSYNC.
+    pub(in crate::replication) fn awaits_verdict(&self) -> bool {
+        self.link.awaits_verdict()
+    }
+
+    /// True if each write that the version includes has run.
+    pub(in crate::replication) fn has_no_write_under_way(&self) -> bool {
+        self.applying.has_run_submitted()
+    }
+
+    /// Records that the primary's snapshot is loaded. The data is as recent as that of a link, even if the connection has ended since.
+    pub(super) fn note_copy(&mut self) {
+        (self.was_joined, self.lost) = (true, Some(self.link.received_at()));
     }
 
     /// Number of submitted bytes that the offset does not include yet, and the selected database if a
@@ -479,6 +495,7 @@ pub(super) fn carry_out(core: &mut ServerCore, followed: &mut Followed, actions:
 /// Records that a snapshot of the history `id` will replace the data.
 fn expect_copy(context: &mut CoreContext, followed: &mut Followed, id: replication::ReplicationId) {
     followed.is_unrelated = true;
+    lifecycle::linked(context);
     // Subscribers outlast a failover or restart, which begins another history.
     let own = context.process.replication.history().id();
     if id == own {
@@ -490,9 +507,7 @@ fn expect_copy(context: &mut CoreContext, followed: &mut Followed, id: replicati
 fn is_stranger(context: &CoreContext, followed: &Followed, id: replication::ReplicationId) -> bool {
     let state = &context.process.replication;
     let own = state.history().id();
-    state
-        .guard
-        .is_foreign(followed.was_joined.then_some(own), id)
+    state.is_foreign(followed.was_joined.then_some(own), id)
 }
 
 fn refuse_primary(core: &mut ServerCore, followed: &mut Followed, refusal: members::Refusal) {
@@ -531,7 +546,7 @@ fn resume_history(
     if state.primary().backlog().is_none() {
         keep_stream_from(context, offset);
     }
-    label_as_replica(context, followed);
+    lifecycle::linked(context);
     if is_renamed {
         // The replicas reconnect, and get the new replication ID with a partial resync.
         dismiss_replicas(context);
@@ -550,7 +565,6 @@ pub(super) fn keep_stream_from(context: &mut CoreContext, offset: ReplicationOff
 /// ID.
 pub(super) fn replace_history(context: &mut CoreContext, known: Option<Known>) {
     let state = &context.process.replication;
-    state.guard.lock().source = replication::restart::Source::Other;
     // No replica may continue from the old stream under the new replication ID.
     let mut primary = state.primary();
     let links = primary.dismiss_all();
@@ -692,8 +706,11 @@ fn greet_primary(
     let member = member_hello(&context.process.replication, &followed.primary, offset);
     followed.spare = member.as_ref().map(|hello| hello.spare).unwrap_or_default();
     (followed.welcome, followed.applying.is_member) = (None, false);
-    let introduction = own_introduction(context, member);
-    if context.process.cluster.is_some() {
+    let mut introduction = own_introduction(context, member);
+    introduction.offer = own_offer(context, followed);
+    // The source of a fetch is this node's replica, which the cluster would refuse.
+    let is_fetching = introduction.offer.is_some_and(|offer| offer.is_fetching);
+    if context.process.cluster.is_some() && !is_fetching {
         followed.link.require_approval();
     }
     followed.link.require_description();
@@ -718,6 +735,22 @@ fn link_lost(
     followed.link.closed(context.steady, actions);
 }
 
+/// The report on this replica's data. None if it keeps no version.
+fn own_offer(context: &CoreContext, followed: &Followed) -> Option<Offer> {
+    let (replication, settings) = (&context.process.replication, &context.settings);
+    let is_candidate = if settings.cluster.enabled {
+        !settings.cluster.replica_no_failover
+    } else {
+        settings.replication.priority != 0
+    };
+    let is_fetching = replication.life.lock().cycle().is_fetching();
+    Some(Offer {
+        version: replication.history().version()?,
+        may_be_promoted: is_candidate && followed.has_all_writes(),
+        is_fetching,
+    })
+}
+
 fn own_introduction(context: &CoreContext, member: Option<Hello>) -> Introduction {
     let wanted = &context.settings.replication;
     let bytes = |text: &config::value::Text| text.as_bytes().to_vec();
@@ -731,8 +764,7 @@ fn own_introduction(context: &CoreContext, member: Option<Hello>) -> Introductio
         address: wanted.announce_ip.as_ref().map(bytes),
         hands_over: context.process.replication.failover().is_under_way(),
         member,
-        holding: context.process.replication.guard.holding(),
-        aof_position: context.process.replication.guard.source().aof_position(),
+        offer: None,
         node_id: context.process.replication.following.node_id.lock().clone(),
     }
 }

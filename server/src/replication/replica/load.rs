@@ -22,13 +22,15 @@ use engine::order::ShardTask;
 use engine::shard::context::Caller;
 use engine::shard::{DbIndex, Shard};
 use persistence::snapshot::LoadFault;
+use replication::primary::ResyncRequest;
 use replication::replica::Known;
+use replication::version::Counter;
 use std::path::PathBuf;
 use std::sync::Arc;
 use storage::aof::state::Phase;
 use storage::replication::members::on_replica::lose_data_as_member;
 use storage::replication::replica::durable::Durable;
-use storage::replication::replica::load::{Loaded, load_stored};
+use storage::replication::replica::load::{Loaded, load_stored, stays_without_dump};
 use storage::replication::replica::store::{Incoming, Store, Stored, install, remove};
 use storage::snapshot::load::Brought;
 
@@ -82,15 +84,18 @@ pub(super) fn part_from_primary(core: &mut ServerCore, followed: &mut Followed, 
     carry_out(core, followed, actions);
 }
 
+/// Deletes a received snapshot that is not loaded.
+fn discard(context: &mut CoreContext, temp: PathBuf) {
+    let work = move |process: &Process| remove(&*process.storage.disk, &temp);
+    context.on_thread(work, |_, result| _ = thread_result(result));
+}
+
 fn snapshot_stored(core: &mut ServerCore, attempt: u64, stored: Stored) {
     let followed = core.replication.followed.as_ref();
     if followed.is_none_or(|followed| followed.attempt != attempt)
         && let Stored::Whole(temp) = stored
     {
-        let work = move |process: &Process| remove(&*process.storage.disk, &temp);
-        return core
-            .context
-            .on_thread(work, |_, result| _ = thread_result(result));
+        return discard(&mut core.context, temp);
     }
     with_followed(core, attempt, |core, followed| match stored {
         Stored::Whole(temp) => replace_dump(&mut core.context, attempt, temp),
@@ -111,13 +116,30 @@ fn snapshot_stored(core: &mut ServerCore, attempt: u64, stored: Stored) {
     });
 }
 
-/// Makes the received file the dump file, and loads it.
+/// The file from which a received snapshot is loaded.
+struct Received {
+    path: PathBuf,
+    /// False if the file has become the dump file.
+    is_temporary: bool,
+}
+
+/// Makes the received file the dump file if this server keeps one, and loads it.
 fn replace_dump(context: &mut CoreContext, attempt: u64, temp: PathBuf) {
     context.process.storage.loading.announce();
-    let path = PathBuf::from(context.settings.snapshot.dbfilename.as_path());
-    let work = move |process: &Process| install(&process.storage, &temp, &path).map(|()| path);
+    let settings = Arc::clone(&context.settings);
+    let work = move |process: &Process| {
+        let is_temporary = stays_without_dump(&process.storage, &settings);
+        let path = if is_temporary {
+            temp
+        } else {
+            let dump = settings.snapshot.dbfilename.as_path();
+            install(&process.storage, &temp, dump)?;
+            dump.to_owned()
+        };
+        Ok(Received { path, is_temporary })
+    };
     context.on_thread(work, move |core, installed| match installed.flatten() {
-        Ok(path) => stop_clients(&mut core.context, attempt, path),
+        Ok(file) => stop_clients(&mut core.context, attempt, file),
         Err(error) => {
             core.context.process.storage.loading.end();
             snapshot_stored(core, attempt, Stored::Failed(error));
@@ -126,16 +148,16 @@ fn replace_dump(context: &mut CoreContext, attempt: u64, temp: PathBuf) {
 }
 
 /// Keeps clients from the data, so that none sees it empty or partly loaded.
-fn stop_clients(context: &mut CoreContext, attempt: u64, path: PathBuf) {
+fn stop_clients(context: &mut CoreContext, attempt: u64, file: Received) {
     close_gate(
         context,
         Stopped::All,
         |_| (),
-        move |core| empty_and_follow(&mut core.context, attempt, path),
+        move |core| empty_and_follow(&mut core.context, attempt, file),
     );
 }
 
-fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
+fn empty_and_follow(context: &mut CoreContext, attempt: u64, file: Received) {
     if context.process.storage.append_only.phase() != Phase::Off {
         // The log belongs to the old history. It restarts with a base file of the loaded data.
         switch_log(context, false);
@@ -144,6 +166,9 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
         let followed = core.replication.followed.as_mut();
         let Some(followed) = followed.filter(|followed| followed.attempt == attempt) else {
             // The link was closed or the role changed meanwhile, so this snapshot is obsolete.
+            if file.is_temporary {
+                discard(&mut core.context, file.path);
+            }
             core.context.process.storage.loading.end();
             return core.context.unlock_everything(
                 locks,
@@ -152,7 +177,11 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
             );
         };
         followed.is_resumable = false;
-
+        core.context
+            .process
+            .replication
+            .history()
+            .set_counter(Counter::default());
         core.context.process.scripting.libraries.flush();
         tracing::info!(
             peer = primary_address(&core.context),
@@ -165,26 +194,50 @@ fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
             }))
         };
         core.context.unlock_everything(locks, empty, move |core| {
-            load_of_primary(core, attempt, path)
+            load_of_primary(core, attempt, file)
         });
     });
 }
 
-fn load_of_primary(core: &mut ServerCore, attempt: u64, path: PathBuf) {
+fn load_of_primary(core: &mut ServerCore, attempt: u64, file: Received) {
     let peer = primary_address(&core.context);
-    tracing::info!(peer, file = %path.display(), "MASTER <-> REPLICA sync: Loading DB in memory");
+    tracing::info!(peer, file = %file.path.display(), "MASTER <-> REPLICA sync: Loading DB in memory");
     let settings = Arc::clone(&core.context.settings);
-    let work = move |process: &Process| load_stored(&process.loader(&settings), &path);
-    core.context
-        .on_thread(work, move |core, loaded| match loaded {
-            Ok(Loaded { result, is_base }) if is_base => {
-                rebase::resume(&mut core.context, move |core| {
-                    loaded_of_primary(core, attempt, result)
-                })
-            }
-            Ok(Loaded { result, .. }) => end_load_of_primary(core, attempt, result),
-            Err(error) => end_load_of_primary(core, attempt, Err(LoadFault::Disk(error))),
+    let work = move |process: &Process| {
+        load_stored(&process.loader(&settings), &file.path, file.is_temporary)
+    };
+    let announced = core
+        .replication
+        .followed
+        .as_ref()
+        .and_then(|followed| followed.arriving);
+    core.context.on_thread(work, move |core, loaded| {
+        let Loaded { result, is_base } = loaded.unwrap_or_else(|error| Loaded {
+            result: Err(LoadFault::Disk(error)),
+            is_base: false,
         });
+        // The AOF goes on with a label, which has to be that of the new data.
+        if let Ok(brought) = &result {
+            take_counter(&core.context, brought, announced);
+        }
+        if is_base {
+            rebase::resume(&mut core.context, move |core| {
+                loaded_of_primary(core, attempt, result)
+            });
+        } else {
+            end_load_of_primary(core, attempt, result);
+        }
+    });
+}
+
+/// Gives this replica the version of a snapshot that has replaced its data. `announced` is the position that the primary has named.
+pub(super) fn take_counter(context: &CoreContext, brought: &Brought, announced: Option<Known>) {
+    let announced = announced.map(|Known { id, offset }| ResyncRequest {
+        history: id,
+        offset,
+    });
+    let counter = brought.position.counter(announced, brought.has_data);
+    context.process.replication.history().set_counter(counter);
 }
 
 pub(super) fn restart_log(context: &mut CoreContext) {
@@ -243,6 +296,7 @@ pub(super) fn follow_loaded(core: &mut ServerCore, is_resumable: bool, is_good: 
     };
     if is_resumable {
         continue_as_member(&mut core.context, followed.welcome.as_ref());
+        followed.note_copy();
     }
     followed.is_resumable = is_resumable;
     followed.is_unrelated &= !is_good;

@@ -17,9 +17,9 @@ use crate::core::exclusive::NO_CLIENT;
 use crate::core::reconfigure::Change;
 use crate::log::shipping::complete_log;
 use crate::replication::core_state::CoreReplication;
+use crate::replication::lifecycle;
 use crate::replication::members::gates::mark_blocked_writers;
 use crate::replication::members::on_primary::{begin_membership, lead_members, resign_as_member};
-use crate::replication::restart::labels::label_as_primary;
 use config::topic::replication::Primary;
 use engine::command::error::CommandError;
 use engine::effect::readers::Reader;
@@ -83,10 +83,12 @@ impl CoreReplication {
             Some(primary) => self.begin_to_follow(context, primary, former),
             // There may be no link to a primary yet, if REPLICAOF NO ONE came right after another REPLICAOF.
             None if context.process.replication.following.is_replica() => {
-                begin_own_history(context)
+                begin_own_history(context);
+                self.announce_version(context);
             }
-            None => {}
+            None => return,
         }
+        lifecycle::role_changed(context);
     }
 
     fn begin_to_follow(
@@ -349,22 +351,27 @@ fn end_role_change(context: &mut CoreContext, locks: Exclusive, waiting: Waiting
     context.ask_one(ShardId(0), begin, move |core, _| {
         let take = |core: &mut ServerCore| take_role(core);
         core.context.ask_each(take, move |core, _| {
-            resume_in_role(&mut core.context, locks, waiting, then);
+            record_in_role(&mut core.context, locks, move |core| then(core, waiting));
         });
     });
 }
 
-fn resume_in_role(context: &mut CoreContext, locks: Exclusive, waiting: Waiting, then: Then) {
+/// Makes all shards record their writes as the present role needs it, and releases the locks.
+pub(in crate::replication) fn record_in_role(
+    context: &mut CoreContext,
+    locks: Exclusive,
+    then: impl FnOnce(&mut ServerCore) + 'static,
+) {
     let record = recording_task(context);
     let task = move |shard| {
         let record = record.clone()?;
         Some(ShardTask::new(move |on: &mut Shard, _| record(on, shard)))
     };
-    context.unlock_everything(locks, task, move |core| then(core, waiting));
+    context.unlock_everything(locks, task, then);
 }
 
-/// Recording of writes in the new role, set on each shard. A primary with a backlog records for its stream, and selects the
-/// database again at the start. A replica records nothing for replicas, as it passes on the stream of its primary.
+/// Recording of writes in the new role, set on each shard. A primary records for its stream, or to notice the first write of
+/// its term, and selects the database again at the start. A replica records nothing for replicas, as it passes on the stream of its primary.
 fn recording_task(context: &CoreContext) -> Option<AtCut> {
     let state = &context.process.replication;
     if state.following.is_replica() {
@@ -373,7 +380,7 @@ fn recording_task(context: &CoreContext) -> Option<AtCut> {
         }));
     }
     let has_backlog = state.primary().backlog().is_some();
-    has_backlog.then(|| {
+    (has_backlog || state.history().version().is_some()).then(|| {
         record_from(
             context.process.storage.append_only.next_mark(),
             Reader::Replicas,
@@ -392,11 +399,11 @@ fn begin_own_history(context: &mut CoreContext) {
         history.offset().next_byte()
     );
     history.branch(id);
+    history.stop_counting();
     drop(history);
     state.primary().begin(context.steady);
     state.following.set(ReplicationRole::Primary, None);
     logging::set_role(Role::Primary);
-    label_as_primary(context);
     // The replicas reconnect, and get the new replication ID with a partial resync.
     dismiss_replicas(context);
 }

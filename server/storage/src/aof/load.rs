@@ -25,7 +25,7 @@ use persistence::aof::units::Role;
 use persistence::snapshot::batch::Duplicates;
 use persistence::snapshot::reader;
 use replication::members::stored::Notes;
-use replication::restart::Label;
+use replication::version::label::Label;
 use runtime::clock::Instant;
 use std::cell::Cell;
 use std::io::Read;
@@ -129,10 +129,19 @@ fn cannot_move(settings: &Settings, folder: &Folder, error: &std::io::Error) -> 
 pub struct LogEnd {
     /// A repair of the last file that is postponed. A load reads its result.
     pub(crate) repair: Option<Repair>,
+    /// What the files say about their data.
+    pub(crate) found: Found,
+}
+
+/// What the files of an AOF say about their data.
+#[derive(Debug, Default)]
+pub(crate) struct Found {
     /// The last note of a member.
     pub(crate) notes: Notes,
-    /// The last label.
+    /// The last label, with the writes after it.
     pub(crate) label: Label,
+    /// True if the files have a key or a write.
+    pub(crate) has_data: bool,
 }
 
 /// Loads all files of a manifest. Errors: the message with which the process exits.
@@ -232,6 +241,8 @@ impl FileLoader<'_> {
             )
         })?;
         self.json_source.set(brought.author.of_aof());
+        (end.found.label, end.found.has_data) =
+            (Label(brought.position.stored_counter()), brought.has_data);
         self.load_commands(brought.end, end)
     }
 
@@ -259,7 +270,7 @@ impl FileLoader<'_> {
             last_batches: [0; AHEAD],
             json_source: None,
         };
-        let torn_from = self.read(file, start, &mut run, &mut end.notes, &mut end.label)?;
+        let torn_from = self.read(file, start, &mut run, &mut end.found)?;
         run.flush()?;
         // A file that is refused stays as it is.
         self.await_replay()?;
@@ -295,8 +306,11 @@ impl FileLoader<'_> {
         file: impl Read,
         start: u64,
         run: &mut Run<'_>,
-        notes: &mut Notes,
-        label: &mut Label,
+        Found {
+            notes,
+            label,
+            has_data,
+        }: &mut Found,
     ) -> Result<Option<u64>, String> {
         let mut scanner = LogScanner::new(file, start);
         loop {
@@ -305,7 +319,10 @@ impl FileLoader<'_> {
                 Ok(Unit::Command(role, args)) => match self.take(role, &args, run)? {
                     Taken::Refused(refusal) => return Err(self.refused(&refusal, scanner.offset())),
                     Taken::Yes => {
-                        label.pass(args.at(0));
+                        if matches!(role, Role::Alone(_) | Role::Exec) {
+                            label.pass_write();
+                            *has_data = true;
+                        }
                         notes.pass((scanner.whole() - before) as usize);
                         let loading = &self.loader.storage.loading;
                         run.is_flushed()

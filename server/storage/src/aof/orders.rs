@@ -4,7 +4,7 @@ use super::load::LogEnd;
 use crate::replication::members::notes::PendingNote;
 use persistence::log::Batch;
 use replication::excerpt::Excerpt;
-use replication::restart::Label;
+use replication::version::label::Label;
 use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 
@@ -16,14 +16,12 @@ use std::sync::mpsc::Sender;
 )]
 pub enum Order {
     /// Append commands. The excerpt names the parts of the replication stream that they are, if there is a stream.
-    /// The note of a member, or a label, follows them in the same write.
-    Append(Batch, Option<Excerpt>, Option<PendingNote>, Option<Label>),
+    /// The note of a member and the label follow them in the same write.
+    Append(Batch, Option<Excerpt>, Option<PendingNote>, Label),
     /// Append the note of a member.
     Note(PendingNote),
     /// Append a label.
     Label(Label),
-    /// Revoke the last label if it is that of a snapshot.
-    EndSnapshotLabel,
     /// Open the last listed increment, or create and list a first one. If that fails, the process exits.
     Open {
         /// State in which the load has found that increment.

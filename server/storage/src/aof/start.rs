@@ -16,7 +16,7 @@ use persistence::rdb::format::Version;
 use persistence::snapshot::file::{SnapshotFile, Target};
 use persistence::snapshot::header::Header;
 use persistence::snapshot::{LoadFault, unpacked};
-use replication::restart::Label;
+use replication::version::label::Label;
 use runtime::clock::unix_now;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -118,10 +118,10 @@ pub fn adopt_snapshot(
             succession::keep_file(disk, &folder.file(&file.name))?;
         }
         let mut appender = Appender::new(storage.disk.clone(), folder, former);
-        // A base that was listed before its label would be trusted after a kill.
-        if label != Label::Unknown {
+        // A base of commands has no version of its own.
+        if label != Label(None) {
             appender.begin_apart()?;
-            appender.append(label.line_after(Label::Unknown).as_bytes())?;
+            appender.append(label.line_after(Label(None)).as_bytes())?;
         }
         let (base, _) = appender.adopt_base(&temp, wanted.aof_use_rdb_preamble)?;
         tracing::info!(file = %base, "Creating AOF base file {base} from {}", snapshot.display());

@@ -15,7 +15,7 @@ use persistence::aof::folder::Folder;
 use persistence::disk::{Disk, FilesLock};
 use persistence::log::Batch;
 use replication::excerpt::Excerpt;
-use replication::restart::Label;
+use replication::version::label::Label;
 use runtime::clock::Instant;
 use runtime::thread::{Condvar, Thread};
 use std::io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
@@ -347,7 +347,7 @@ impl AppendOnlyState {
         batch: Batch,
         excerpt: Option<Excerpt>,
         note: Option<PendingNote>,
-        label: Option<Label>,
+        label: Label,
     ) -> bool {
         if self.takes_log() {
             let excerpt = excerpt.map(|it| it.without(&batch.only_for(Reader::Replicas)));

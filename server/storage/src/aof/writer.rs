@@ -26,7 +26,7 @@ use persistence::aof::repair::Repair;
 use persistence::log::Batch;
 use replication::excerpt::Excerpt;
 use replication::members::stored::Notes;
-use replication::restart::Label;
+use replication::version::label::Label;
 use rewriting::Ending;
 use runtime::clock::{Instant, steady_now};
 use runtime::thread::Thread;
@@ -153,7 +153,7 @@ pub(super) fn start(
         journal: None,
         repair: None,
         notes: Notes::default(),
-        label: Label::Unknown,
+        label: Label(None),
         synced_at: Instant::now(),
         sync_under_way: None,
         speed: Speed::default(),
@@ -295,10 +295,9 @@ impl Writer {
             Order::Append(batch, excerpt, note, label) => self.take(batch, excerpt, note, label),
             Order::Note(note) => self.take_annotation(Some(note), None),
             Order::Label(label) => self.take_annotation(None, Some(label)),
-            Order::EndSnapshotLabel => self.end_snapshot_label(),
             Order::Open { end, done } => {
-                self.label = end.label;
-                (self.repair, self.notes) = (end.repair, end.notes);
+                self.label = end.found.label;
+                (self.repair, self.notes) = (end.repair, end.found.notes);
                 self.open();
                 self.complete_repair();
                 let _ = done.send(());
@@ -352,20 +351,13 @@ impl Writer {
         });
     }
 
-    fn end_snapshot_label(&mut self) {
-        let queued = self.pending.iter().rev().find_map(|pending| pending.label);
-        if matches!(queued.unwrap_or(self.label), Label::Snapshot(_)) {
-            self.take_annotation(None, Some(Label::Unknown));
-        }
-    }
-
     /// Queues a batch for writing, cut at each mark where an increment begins.
     fn take(
         &mut self,
         batch: Batch,
         mut excerpt: Option<Excerpt>,
         note: Option<PendingNote>,
-        label: Option<Label>,
+        label: Label,
     ) {
         let Batch {
             bytes,
@@ -404,7 +396,7 @@ impl Writer {
             below,
             selected,
             note,
-            label,
+            label: Some(label),
             ..Pending::default()
         };
         match self.pending.back_mut() {
@@ -446,25 +438,13 @@ impl Writer {
         }
     }
 
-    /// Forgets the label of a file that gets no more writes. A replica's position stays true of that file, but a primary that
-    /// trusted an empty file after a restart would overwrite the later keys on its replicas.
-    fn end_label(&mut self) {
-        let label = std::mem::take(&mut self.label);
-        if label.is_primary() && self.is_open && self.repair.is_none() {
-            let line = Label::Unknown.line_after(label);
-            if let Err(error) = self.appender.append(line.as_bytes()) {
-                tracing::warn!(file = %self.file(), "Can't record in the AOF that it is turned off: {error}");
-            }
-        }
-    }
-
     fn close(&mut self) {
         // The file is also closed for a full sync, after which it goes on.
         let is_abandoned =
             self.appender.listed_position().is_some() && !self.settings().append_only.appendonly;
         self.write_pending();
         self.await_sync();
-        self.end_label();
+        self.label = Label(None);
         if let Err(error) = self.appender.close() {
             tracing::warn!(file = %self.file(), "Fail to fsync the AOF file: {error}");
         }

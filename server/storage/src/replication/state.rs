@@ -1,19 +1,22 @@
 //! Replication state of the process, which all cores share.
 //!
-//! Invariant: code that needs several of the locks takes them in this order: failover, members, guard, primary, history.
+//! Invariant: code that needs several of the locks takes them in this order: failover, members, guard, life, primary, history.
 
 use super::members::shared::{Members, State};
 use super::replica::following::Following;
 use crate::replication::guard::Guard;
+use crate::replication::life::Life;
 use crate::replication::primary::dropped::Dropped;
 use engine::order::ShardId;
 use engine::random::Random;
 use engine::time::SteadyMillis;
 use parking_lot::{Mutex, MutexGuard};
 use peers::named_primary::{Inquiry, Sentinels};
+use replication::id::GroupMark;
+use replication::lifecycle::Lifecycle;
 use replication::members::MemberId;
 use replication::position::Position;
-use replication::primary::ResyncRequest;
+use replication::version::adapter::Estimate;
 use replication::{Failover, History, Primary, ReplicationId};
 use runtime::threads::Threads;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -51,6 +54,8 @@ pub struct ReplicationState {
     pub members: Members,
     /// State for `sentinels` and `with-sentinel`.
     pub guard: Guard,
+    /// What this server may do, as one of a Sentinel's group or of a cluster.
+    pub life: Life,
     /// The Sentinels of this server's group, as known at its start.
     pub sentinels: OnceLock<Sentinels>,
 }
@@ -80,6 +85,7 @@ impl ReplicationState {
             following: Following::default(),
             members: Members::default(),
             guard: Guard::default(),
+            life: Life::default(),
             sentinels: OnceLock::new(),
             threads,
         };
@@ -132,9 +138,28 @@ impl ReplicationState {
     /// Makes this server one of the group that `inquiry` is about. Must be called before the cores start.
     pub fn join_group(&self, inquiry: Inquiry) {
         self.sentinels.get_or_init(|| inquiry.sentinels.clone());
-        self.guard.join(inquiry);
+        let mut life = self.life.lock();
+        (life.census, life.may_be_replaced) = (inquiry.census(), !inquiry.is_named_by_majority());
+        drop(life);
+        self.keep_version(self.guard.join(inquiry));
         let id = self.new_id();
         self.history().begin_anew(id);
+    }
+
+    /// Makes this server keep a version of its data, and compare it after its start. Must be called before the cores start.
+    pub fn keep_version(&self, group: GroupMark) {
+        self.history().join(group);
+        self.life.change(|life| *life = Lifecycle::starting());
+    }
+
+    /// True if the history `offered` comes from a stranger at the primary's address, and would replace data. `linked` is the
+    /// history of this replica if it has had a link to the same address.
+    pub fn is_foreign(&self, linked: Option<ReplicationId>, offered: ReplicationId) -> bool {
+        let has_data = self
+            .history()
+            .version()
+            .is_some_and(|version| !version.is_blank());
+        has_data && self.guard.is_of_stranger(linked, offered)
     }
 
     /// Returns a new random number for this server as a member.
@@ -155,37 +180,15 @@ impl ReplicationState {
         self.note(&primary);
     }
 
-    /// Begins a history after the end of a snapshot, so that Sentinels can compare the offsets of the replicas. It allows no
-    /// partial resync from there, as keys may have expired since.
-    pub(crate) fn descend_from(&self, snapshot_end: replication::history::Former) {
-        if snapshot_end.id != ReplicationId::NONE {
-            let id = self.new_id().after(snapshot_end.id);
-            self.history().replace(id, snapshot_end.end);
+    /// Lets a primary's history descend from the last write of its file, if the file has no position from which replicas could continue.
+    /// A replica of Redis shows only its history and its offset, and has to look newer than that file after the next restart.
+    pub(crate) fn descend_from(&self, estimate: Estimate) {
+        if let Some((parent, offset)) = estimate.history.zip(estimate.offset)
+            && !self.is_active()
+        {
+            let id = self.new_id().after(parent);
+            self.history().replace(id, offset);
         }
-    }
-
-    /// Lets the history descend from the AOF that the start has loaded, unless it has counted bytes. Otherwise the offsets would
-    /// count from 0 again, and a replica that has been away since before the start would look newer than the others.
-    pub fn descend_from_aof(&self) {
-        let has_stream = self.primary().backlog().is_some();
-        let has_counted = has_stream || self.history().offset().0 > 0;
-        if let Some(position) = self.guard.source().aof_position().filter(|_| !has_counted) {
-            self.descend_from(position.into());
-        }
-    }
-
-    /// The position of the files that the start has loaded. Only valid before a replica has connected to its primary.
-    pub fn stored_position(&self) -> Option<ResyncRequest> {
-        let of_snapshot = || {
-            let is_replica = self.following.is_replica();
-            let history = self.history();
-            is_replica.then(|| ResyncRequest {
-                history: history.id(),
-                offset: history.offset(),
-            })
-        };
-        let of_aof = self.guard.source().aof_position();
-        of_aof.map(ResyncRequest::from).or_else(of_snapshot)
     }
 
     /// Continues the history of the data that a replica has loaded at its start.

@@ -56,6 +56,8 @@ pub struct Brought {
     pub length: u64,
     /// Replication position in the header.
     pub position: position::Read,
+    /// True if it has a key, a function library or a search index.
+    pub has_data: bool,
     /// The server that wrote it.
     pub author: Author,
 }
@@ -289,6 +291,9 @@ impl<'p> Router<'p> {
                 Record::End => {
                     // The dictionaries are still to be sent, and without indexes also the version.
                     self.send_catalog()?;
+                    let has_definitions =
+                        !self.brought.functions.is_empty() || self.catalog.all().next().is_some();
+                    self.brought.has_data = self.keys > 0 || has_definitions;
                     self.brought.end = reader.offset();
                     self.brought.length = reader.parsed();
                     break;

@@ -27,10 +27,10 @@ use engine::shard::DbIndex;
 use persistence::aof::manifest::Manifest;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
-use replication::history::Former;
 use replication::members::stored::{Note, Notes};
 use replication::position::Position;
-use replication::restart::{Label, Source};
+use replication::version::label::Label;
+use replication::version::{Counter, adapter};
 use runtime::clock::{Instant, steady_now};
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -217,7 +217,12 @@ fn load_snapshot(loader: &Loader<'_>, member: Option<FormerMember>) -> Result<u6
     load::begin(storage, path);
     match load_front(loader, path, Duplicates::Refuse) {
         Ok(brought) => {
+            let counter = brought.position.counter(None, brought.has_data);
+            take_counter(storage, settings, counter);
             let position = brought.position.position();
+            if position.is_none() && settings.replication.replicaof.is_none() {
+                storage.replication.descend_from(counter.version.estimate);
+            }
             let note = position.as_ref().and_then(Position::to_note);
             if settings.replication.replicaof.is_some() {
                 if let Some(position) = position {
@@ -263,28 +268,25 @@ fn load_first_base(
     if storage.threads.are_ending() {
         return Ok(());
     }
-    let end = LogEnd {
-        label: first_label(storage, settings),
-        ..LogEnd::default()
-    };
-    let manifest = aof::start::adopt_snapshot(storage, settings, length, end.label, former)?;
+    let mut end = LogEnd::default();
+    end.found.label = Label(storage.replication.history().counter());
+    let manifest = aof::start::adopt_snapshot(storage, settings, length, end.found.label, former)?;
     aof::start::go_on(storage, manifest, end)
 }
 
-fn compares_with_replicas(storage: &Storage, settings: &Settings) -> bool {
-    storage.replication.guard.group().is_some() || settings.cluster.enabled
+/// Gives the server the version of the data that it has loaded.
+fn take_counter(storage: &Storage, settings: &Settings, mut counter: Counter) {
+    // A primary's own writes belong to a new term.
+    counter.is_running &= settings.replication.replicaof.is_some();
+    storage.replication.history().set_counter(counter);
 }
 
-/// The label of an AOF that begins with the snapshot.
-fn first_label(storage: &Storage, settings: &Settings) -> Label {
-    if !compares_with_replicas(storage, settings) {
-        return Label::Unknown;
-    }
-    let position = load::position(storage, settings, settings.snapshot.dbfilename.as_path());
-    Label::Snapshot(position.map_or(Former::NONE, |position| Former {
-        id: position.id,
-        end: position.offset,
-    }))
+/// The version of the data in a loaded AOF.
+fn counter_of_log(end: &LogEnd) -> Counter {
+    end.found.label.0.unwrap_or(Counter {
+        version: adapter::of_unknown_age(end.found.has_data),
+        is_running: true,
+    })
 }
 
 fn load_log(
@@ -294,31 +296,28 @@ fn load_log(
 ) -> Result<(), String> {
     let storage = loader.storage;
     let settings = loader.settings;
+    let is_abandoned = succession::is_abandoned(&*storage.disk, &aof::load::folder(settings));
     let mut end = apply_journal(storage, settings, &manifest)?;
     aof::load::load_files(loader, &manifest, &mut end)?;
     if storage.threads.are_ending() {
         return Ok(());
     }
     match member
-        .zip(end.notes.last())
+        .zip(end.found.notes.last())
         .filter(|(it, note)| it.has_stored(note))
     {
         Some((member, note)) => {
             continue_noted_history(storage, settings, note);
             member.resume(storage, settings, note);
         }
-        None => end.notes = Notes::default(),
+        None => end.found.notes = Notes::default(),
     }
-    let state = &storage.replication;
-    if let Label::Snapshot(snapshot_end) = end.label {
-        if !compares_with_replicas(storage, settings) {
-            // Nothing would end the label, and a rewrite would repeat it after later writes.
-            end.label = Label::Unknown;
-        } else if end.notes.last().is_none() && !state.following.is_replica() {
-            state.descend_from(snapshot_end);
-        }
+    let mut counter = counter_of_log(&end);
+    if !is_abandoned && settings.replication.replicaof.is_none() {
+        counter.version = adapter::of_own_aof(counter.version);
+        storage.replication.life.lock().has_own_aof = true;
     }
-    state.guard.lock().source = Source::Aof(end.label);
+    take_counter(storage, settings, counter);
     aof::start::go_on(storage, manifest, end)
 }
 
@@ -367,7 +366,9 @@ fn load_log_once(loader: &Loader<'_>, manifest: &Manifest) -> Result<(), String>
     );
     aof::load::load_files(loader, manifest, &mut end).map_err(|why| {
         format!("{why}. The folder {path} is only read because there is no snapshot: move it away to start without data")
-    })
+    })?;
+    take_counter(storage, settings, counter_of_log(&end));
+    Ok(())
 }
 
 /// Fails if a server without data of its own is started on that of Dragonfly, which it can't read.

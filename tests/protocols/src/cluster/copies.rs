@@ -1,6 +1,6 @@
 //! Replication links: a replica copies the server at its primary's address, if its state machine agrees.
 
-use cluster::machine::{Content, Event, Identity, Source};
+use cluster::machine::{Event, Identity, Source};
 use cluster::nodes::{Endpoint, NodeId};
 use replication::ReplicationId;
 
@@ -36,6 +36,8 @@ impl World {
                 state: Copying::Waiting,
             };
             it.take_role(self.now);
+            it.data.end_term();
+            it.change_life(self.now);
         }
     }
 
@@ -47,7 +49,7 @@ impl World {
             self.say(|_| format!("{replica} refuses {server}: {why}"));
         }
         self.servers[replica].link = match verdict {
-            Ok(()) if self.servers[server].view.may_be_copied => Link::Accepted { server, life },
+            Ok(()) if self.admits(server, replica) => Link::Accepted { server, life },
             _ => Link::Resting {
                 until: self.now + REST,
             },
@@ -81,18 +83,15 @@ impl World {
         self.end_session(replica);
         let other = &self.servers[server];
         let (life, id) = (other.life, other.id().filter(|_| !self.mix.withholds_ids));
-        let content = Content {
-            history: None,
-            offset: other.data.offset(),
-            has_keys: !other.data.is_empty(),
-            has_log: false,
-            is_written: other.is_written,
-            former: None,
-        };
+        let info = other.info(self.fault.trusts_stored());
         let source = Source {
             attempt: 0,
             identity: id.map_or(Identity::Withheld, Identity::Node),
-            content: Some(content).filter(|_| !self.fault.hides_content()),
+            info: if self.fault.hides_content() {
+                String::new()
+            } else {
+                info
+            },
             own_slots: self.servers[replica].data.slots(),
             own_history: ReplicationId::NONE,
         };

@@ -1,7 +1,10 @@
 //! Data of a simulated server: a log of writes, with the name of its history as in replication.
 
 use cluster::slots::{Slot, SlotSet};
+use replication::DataVersion;
+use replication::id::GroupMark;
 use replication::members::Notice;
+use replication::version::{LastWrite, adapter};
 
 use super::definitions::Indexes;
 
@@ -13,6 +16,7 @@ enum Entry {
     Delete(Box<SlotSet>),
     Notice(Box<Notice>),
     Define(Box<Indexes>),
+    Term(LastWrite),
 }
 
 /// Data of a server.
@@ -28,6 +32,11 @@ pub(super) struct Data {
     /// Name of the history, and that of the former one with the length up to which they are equal.
     history: u64,
     former: (u64, usize),
+    last_write: Option<LastWrite>,
+    /// True if this server has written since it has become a primary.
+    has_own_term: bool,
+    /// The shard and the time, which a new term records.
+    pub(super) circumstances: Option<(GroupMark, u64)>,
 }
 
 impl Data {
@@ -41,6 +50,31 @@ impl Data {
     /// Replication offset. It is above 0 even if there are no writes.
     pub(super) fn offset(&self) -> u64 {
         self.log.len() as u64 + 1
+    }
+
+    pub(super) fn version(&self) -> DataVersion {
+        let mut version = adapter::of_offset(self.offset());
+        version.last_write = self.last_write;
+        version.estimate.has_data = self.last_write.is_some();
+        version
+            .estimate
+            .offset
+            .take_if(|_| self.last_write.is_none());
+        version
+    }
+
+    pub(super) fn has_own_term(&self) -> bool {
+        self.has_own_term
+    }
+
+    /// Makes the version blank until the next term or copy.
+    pub(super) fn drop_version(&mut self) {
+        self.last_write = None;
+    }
+
+    /// Ends this server's term, as at a start.
+    pub(super) fn end_term(&mut self) {
+        self.has_own_term = false;
     }
 
     /// True if there is no write.
@@ -119,6 +153,7 @@ impl Data {
     pub(super) fn truncate(&mut self, offset: u64) {
         let log = std::mem::take(&mut self.log);
         self.present.clear();
+        self.last_write = None;
         self.indexes = Indexes::default();
         self.append(&log[..offset as usize - 1]);
     }
@@ -126,12 +161,31 @@ impl Data {
     /// Moves all writes to the log.
     pub(super) fn flush(&mut self) {
         let entries = std::mem::take(&mut self.unlogged);
+        if !self.has_own_term
+            && entries
+                .iter()
+                .any(|entry| !matches!(entry, Entry::Notice(_)))
+        {
+            let (group, now) = self.circumstances.unwrap_or((GroupMark::of(b""), 0));
+            let term = now.max(self.last_write.map_or(0, |last| last.term + 1));
+            self.append(&[Entry::Term(LastWrite {
+                group,
+                term,
+                number: 0,
+                origin: None,
+            })]);
+            self.has_own_term = true;
+        }
         self.append(&entries);
     }
 
     fn append(&mut self, entries: &[Entry]) {
         for entry in entries {
+            if let Some(last) = &mut self.last_write {
+                last.number += u64::from(!matches!(entry, Entry::Notice(_)));
+            }
             match entry {
+                Entry::Term(first) => self.last_write = Some(*first),
                 Entry::Write { number, .. } => self.set(*number, true),
                 Entry::Remove { number } => self.set(*number, false),
                 Entry::Notice(_) => {}
@@ -163,6 +217,7 @@ impl Data {
     pub(super) fn begin(&mut self, history: u64) {
         self.former = (self.history, self.log.len());
         self.history = history;
+        self.end_term();
     }
 
     /// True if this data is a beginning of the other, so that the rest is enough.
@@ -189,6 +244,7 @@ impl Data {
     pub(super) fn load(&mut self, other: &Data) {
         *self = Data {
             unlogged: Vec::new(),
+            has_own_term: false,
             ..other.clone()
         };
     }

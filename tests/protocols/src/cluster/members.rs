@@ -4,8 +4,8 @@
 use cluster::machine::{Event, Machine, Member};
 use engine::time::SteadyMillis;
 use replication::ReplicationOffset;
+use replication::lifecycle::REUNION;
 use replication::members::{MemberId, Membership, Origin, Refusal, Term, Welcome};
-use replication::restart::REUNION;
 
 use super::copies::{Link, REST};
 use super::fault::Fault;

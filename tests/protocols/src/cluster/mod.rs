@@ -22,6 +22,7 @@ mod failure;
 mod fault;
 mod healing;
 mod incidents;
+mod life;
 mod members;
 pub mod moves;
 mod operators;

@@ -9,6 +9,7 @@ use cluster::nodes::{Endpoint, NodeId};
 use cluster::slots::{JobName, Slot};
 use cluster::view::View;
 use engine::time::SteadyMillis;
+use replication::lifecycle::{Lifecycle, Service};
 
 use super::copies::Link;
 use super::data::Data;
@@ -65,6 +66,7 @@ pub(super) struct Server {
     pub(super) link: Link,
     pub(super) data: Data,
     pub(super) is_loaded: bool,
+    pub(super) cycle: Lifecycle,
     /// None without `replicas-before-reply`.
     pub(super) member: Option<MemberState>,
     /// The ways in which it has ended as a member.
@@ -100,6 +102,7 @@ impl Server {
             member: None,
             stops: Vec::new(),
             is_loaded: false,
+            cycle: Lifecycle::starting(),
             data: Data::new(number as u64 + 1),
             view: Arc::new(View::unserved()),
             serves_until: SteadyMillis(0),
@@ -143,6 +146,7 @@ impl Server {
             && self.view.mine.contains(slot)
             && may_serve
             && self.role == Role::Primary
+            && self.cycle.service() == Service::Serving
     }
 
     /// Report of the replication for the state machine.
@@ -167,6 +171,8 @@ impl Server {
         };
         Replication {
             offset: self.data.offset(),
+            version: self.data.version(),
+            service: self.cycle.service(),
             source,
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cluster::bus::LinkId;
 use cluster::file::NodesFile;
-use cluster::machine::{Action, Event, Machine, Now, SaveId, Settings, Start, Stored, TICK};
+use cluster::machine::{Action, Event, Machine, Now, SaveId, Settings, Start, TICK};
 use engine::random::Random;
 use engine::time::{SteadyMillis, UnixMillis};
 
@@ -155,7 +155,7 @@ pub fn of_darter(count: usize, node_timeout: i64, seconds: i64) -> Traffic {
         let mut actions = Vec::new();
         let mut machine = Machine::new(start, settings, seed, cluster.time(), &mut actions);
         machine.on(
-            Event::Loaded(&Stored::default()),
+            Event::Loaded(&Default::default()),
             cluster.time(),
             &mut actions,
         );

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use cluster::bus::{LinkId, Message};
 use cluster::machine::{
-    Action, ClientId, Event, Facts, Machine, Needs, Now, Order, SaveId, Settings, Start, Stored,
-    TICK,
+    Action, ClientId, Event, Facts, Machine, Needs, Now, Order, SaveId, Settings, Start, TICK,
 };
 use cluster::nodes::{Address, NodeId};
-use cluster::slots::{JobName, SlotSet};
+use cluster::slots::JobName;
 use cluster::view::View;
 use engine::random::Random;
 use engine::time::{SteadyMillis, UnixMillis};
+use replication::lifecycle::Lifecycle;
 
 use super::checks::Checks;
 use super::clients::Clients;
@@ -276,6 +276,7 @@ impl World {
                     it.role = Role::Primary;
                     it.data.begin(self.queue.added());
                     it.take_role(self.now);
+                    it.change_life(self.now);
                     self.checks.figures.promotions += 1;
                     self.feed(server, Event::Promoted { epoch });
                 }
@@ -297,28 +298,27 @@ impl World {
     fn loaded(&mut self, server: usize) {
         self.servers[server].is_loaded = true;
         self.resume_member(server);
-        let it = &self.servers[server];
-        let mut stored = Stored {
-            slots: it.data.slots(),
-            is_from_log: self.fault.trusts_stored(),
-            snapshot_end: it.replication(false).offset,
-            ..Stored::default()
-        };
-        if self.fault.trusts_stored() && it.role == Role::Primary {
-            stored.slots = SlotSet::all();
-        }
-        self.feed(server, Event::Replication(it.replication(false)));
-        self.feed(server, Event::Loaded(&stored));
+        let it = &mut self.servers[server];
+        it.begin_life(self.fault.trusts_stored(), self.now);
+        let (replication, slots) = (it.replication(false), it.data.slots());
+        self.feed(server, Event::Replication(replication));
+        self.feed(server, Event::Loaded(&slots));
     }
 
     fn tick(&mut self, server: usize) {
         self.schedule(TICK, server, Item::Tick);
+        let it = &mut self.servers[server];
+        it.data.circumstances = it
+            .machine
+            .as_ref()
+            .map(|machine| (machine.group_mark(), self.now as u64));
         // The cores of a server that was frozen run before its bus thread notices it.
         self.serve_clients(server);
         self.tend_definitions(server);
         self.servers[server].data.flush();
         self.copy_data(server);
         self.report_member(server);
+        self.tick_life(server);
         let takes_any_data = self.fault == Fault::DataMixedUp;
         let replication = self.servers[server].replication(takes_any_data);
         self.feed(server, Event::Replication(replication));
@@ -400,6 +400,7 @@ impl World {
                 }
                 Action::ResumeWrites => self.servers[server].is_paused = false,
                 Action::DeleteSlots(slots) => self.servers[server].data.delete(slots),
+                Action::DropVersion => self.servers[server].data.drop_version(),
                 Action::DeleteAll => self.servers[server].data = Data::new(self.dice.next_u64()),
                 Action::Transfer(name, task) => self.begin_task(server, name, task),
                 Action::LeaveMembers => self.leave_members(server),
@@ -582,6 +583,8 @@ impl World {
         let it = &mut self.servers[server];
         it.role = Role::Primary;
         (it.is_written, it.is_loaded) = (false, false);
+        it.cycle = Lifecycle::starting();
+        it.data.end_term();
         it.serves_until = SteadyMillis(0);
         it.view = Arc::new(View::unserved());
         let mut actions = Vec::new();

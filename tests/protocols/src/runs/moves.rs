@@ -67,7 +67,7 @@ fn every_injected_fault_is_detected() {
 /// A replaced source has keys only in the slots of its move, and must not take them for more than its new primary has.
 #[test]
 fn stray_keys_win_no_election() {
-    let (result, log) = run(1646, Fault::None, true);
+    let (result, log) = run(5917, Fault::None, true);
     assert_eq!(result.expect("no rule is broken")["elections"], 1);
     assert!(
         log.iter()
@@ -79,7 +79,7 @@ fn stray_keys_win_no_election() {
 /// A target returns, and loses its old slots to its replica and then the moved ones to the source.
 #[test]
 fn a_replaced_target_returns_to_its_group() {
-    let (result, log) = run(13935, Fault::None, true);
+    let (result, log) = run(260, Fault::None, true);
     assert!(result.is_ok(), "{result:?}");
     assert!(
         log.iter()
@@ -91,7 +91,7 @@ fn a_replaced_target_returns_to_its_group() {
 /// The target's claim reaches its replica during the promotion, so a second move has to unite the group.
 #[test]
 fn a_replaced_target_passes_the_moved_slots_on() {
-    let tally = run(23331, Fault::None, false).0.expect("no key is left");
+    let tally = run(13261, Fault::None, false).0.expect("no key is left");
     assert_eq!(
         [tally["success"], tally["elections"]],
         [2, 1],
@@ -102,7 +102,7 @@ fn a_replaced_target_passes_the_moved_slots_on() {
 /// A frozen target returns with its claim after the source has taken the slots back, or while it saves that.
 #[test]
 fn a_late_target_does_not_serve() {
-    for seed in [89925, 93801] {
+    for seed in [402, 1424] {
         let tally = run(seed, Fault::None, false).0.expect("no write is lost");
         assert!(
             tally.contains_key("taken back"),

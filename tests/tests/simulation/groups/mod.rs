@@ -21,7 +21,7 @@ fn a_seed_repeats_its_bytes_and_logs() {
 
 #[test]
 fn a_failure_is_reduced_to_the_events_that_matter() {
-    let (program, seed) = (Path::new(PROGRAM), 1049);
+    let (program, seed) = (Path::new(PROGRAM), 1160);
     let [whole, reduced] = [
         runner::run(program, seed, &[]),
         runner::reduce(program, seed),

@@ -20,69 +20,19 @@ struct KnownFault {
 /// Seeds beyond [`SEEDS`] show rarer faults, and that their rules can fail.
 const KNOWN_FAULTS: &[KnownFault] = &[
     KnownFault {
-        cause: "a replica of a cluster stands for election only if it has had a link to its primary since its start",
+        cause: "a replica of a cluster that has no data, as during a full sync, does not stand for election",
         rule: Rule::AcceptsWrites,
-        seeds: &[26, 29, 32, 37, 134, 197],
+        seeds: &[29, 37, 2787],
     },
     KnownFault {
-        cause: "a replica of a cluster does not stand for election if its primary dies while it loads a full sync",
-        rule: Rule::AcceptsWrites,
-        seeds: &[2787],
-    },
-    KnownFault {
-        cause: "a group stays down while only a replica with priority 0 has its data",
-        rule: Rule::AcceptsWrites,
-        seeds: &[63, 145],
-    },
-    KnownFault {
-        cause: "switches by Sentinels that overlap with a restart leave two primaries",
+        cause: "switches by Sentinels that overlap with a restart lose writes",
         rule: Rule::PlannedChange,
-        seeds: &[65],
+        seeds: &[1160],
     },
     KnownFault {
-        cause: "a primary trusts its AOF, however old it is",
+        cause: "a member that restarts from a snapshot serves before it has heard the other members",
         rule: Rule::NoOlderData,
-        seeds: &[76, 157],
-    },
-    KnownFault {
-        cause: "SCAN on plain-port waits until the primary has had a write",
-        rule: Rule::OneAnswer,
-        seeds: &[127],
-    },
-    KnownFault {
-        cause: "a server without persistence loads the file of its last full sync",
-        rule: Rule::NoStaleCache,
-        seeds: &[255],
-    },
-    KnownFault {
-        cause: "Sentinels name the former primary for half a minute after FAILOVER",
-        rule: Rule::ShortPause,
-        seeds: &[759],
-    },
-    KnownFault {
-        cause: "FAILOVER ABORT can leave two primaries",
-        rule: Rule::Converges,
-        seeds: &[973],
-    },
-    KnownFault {
-        cause: "a primary that clients have emptied gives way to a stale replica after its restart",
-        rule: Rule::NewestTakesOver,
-        seeds: &[1080],
-    },
-    KnownFault {
-        cause: "a primary redirects clients to a replica that has not taken over yet",
-        rule: Rule::NoBouncing,
-        seeds: &[4525],
-    },
-    KnownFault {
-        cause: "CLUSTER FAILOVER takes a replica that waits for its full sync for caught up",
-        rule: Rule::PlannedChange,
-        seeds: &[22784],
-    },
-    KnownFault {
-        cause: "Sentinels promote a replica with older data than the primary that gives way",
-        rule: Rule::NewestTakesOver,
-        seeds: &[6524],
+        seeds: &[1258],
     },
     KnownFault {
         cause: "plain-port delivers the sharded messages of two owners in any order",
@@ -93,11 +43,6 @@ const KNOWN_FAULTS: &[KnownFault] = &[
         cause: "plain-port resolves the `$` of XREAD only after a slot move",
         rule: Rule::NoSkippedEntry,
         seeds: &[12710],
-    },
-    KnownFault {
-        cause: "a slot move counts a replica that waits for its full sync",
-        rule: Rule::MoveKeepsCopies,
-        seeds: &[68328],
     },
 ];
 

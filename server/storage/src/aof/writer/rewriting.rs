@@ -6,7 +6,7 @@
 use crate::aof::orders::WholeBase;
 use crate::aof::writer::{Increment, Writer};
 use crate::snapshot::job::Purpose;
-use replication::restart::Label;
+use replication::version::label::Label;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -102,7 +102,7 @@ impl Writer {
     /// Begins a new increment with a member's last note and the last label, as the earlier files are about to be deleted.
     fn repeat_annotations(&mut self) -> io::Result<()> {
         let mut lines = self.notes.repetition();
-        lines.push_str(&self.label.line_after(Label::Unknown));
+        lines.push_str(&self.label.line_after(Label(None)));
         self.appender.append(lines.as_bytes())
     }
 

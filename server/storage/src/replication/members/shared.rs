@@ -10,9 +10,9 @@ use engine::ordered::OrderedSet;
 use engine::time::SteadyMillis;
 use parking_lot::{Mutex, MutexGuard};
 use replication::ReplicationOffset;
+use replication::lifecycle::{Claims, ReplicaAddress};
 use replication::members::reign::{Fate, Reign, ReignNumber};
 use replication::members::{Membership, Shortage};
-use replication::restart::{Claims, ReplicaAddress};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
@@ -193,7 +193,7 @@ impl State {
     /// Records that a member with newer data has tried to follow this primary.
     pub fn note_ahead(&mut self, member: ReplicaAddress, now: SteadyMillis) {
         self.ahead
-            .insert(member, SteadyMillis(now.0 + OUTDATED_FOR));
+            .insert(member, SteadyMillis(now.0 + OUTDATED_FOR), ());
     }
 
     /// Applies the acknowledgements so far to the log. Returns true if more replies may leave.

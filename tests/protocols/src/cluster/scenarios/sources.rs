@@ -247,28 +247,27 @@ fn the_failure_of_a_late_replica_ends_with_its_election() {
 }
 
 #[test]
-fn a_replica_without_failover_keeps_its_data_for_the_operator() {
-    play(3, 3, |world| {
-        world.set_all(|settings| settings.replica_no_failover = true);
-        world.return_with(0, 0);
-        world.run(15 * TIMEOUT)?;
-        assert!(!world.serves_first(0) && !world.is_primary(3));
-        world.order(3, Order::Failover(FailoverMode::Force));
-        world.run_until("the replica serves", |world| world.serves_first(3))
-    });
+fn a_primary_fetches_the_data_of_a_replica_that_never_stands() {
+    let scripts: [Script; 2] = [
+        |world| fetch_after_return_with(world, 0),
+        |world| fetch_after_return_with(world, 50),
+    ];
+    for script in scripts {
+        play(3, 3, script);
+    }
 }
 
-#[test]
-fn an_older_snapshot_is_served_in_the_end_if_no_replica_stands() {
-    play(3, 3, |world| {
-        world.set_all(|settings| settings.replica_no_failover = true);
-        world.servers[3].disk.has_failed = true;
-        world.run(3 * TIMEOUT)?;
-        world.return_with(0, 50);
-        world.run(10 * TIMEOUT)?;
-        assert!(!world.serves_first(0));
-        world.run_until("the primary serves", |world| world.serves_first(0))
-    });
+fn fetch_after_return_with(world: &mut World, percent: usize) -> Result<(), Failure> {
+    world.set_all(|settings| settings.replica_no_failover = true);
+    world.run(3 * TIMEOUT)?;
+    let newest = world.servers[3].data.version();
+    world.return_with(0, percent);
+    assert!(newest.is_newer_than(&world.servers[0].data.version()));
+    world.run(10_000)?;
+    assert!(!world.serves_first(0));
+    world.run_until("the primary serves", |world| world.serves_first(0))?;
+    assert!(!newest.is_newer_than(&world.servers[0].data.version()) && !world.is_primary(3));
+    Ok(())
 }
 
 #[test]

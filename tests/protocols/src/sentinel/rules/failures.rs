@@ -40,8 +40,13 @@ impl Around {
     ) {
         let now = self.now;
         let (quorum, total) = (self.settings.quorum, self.settings.sentinels.len());
-        let it = &self.record(sentinel).groups[group];
-        if it.is_forced {
+        let record = self.record(sentinel);
+        // A primary that says itself that it follows another server needs no agreement about its failure.
+        let report = server.and_then(|server| record.views.get(server)?.info);
+        let has_stepped_down =
+            report.is_some_and(|(_, facts)| facts.role == Some(ReportedRole::Replica));
+        let it = &record.groups[group];
+        if it.is_forced || has_stepped_down {
             return;
         }
         let answers = it.answers.iter();

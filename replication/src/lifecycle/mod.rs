@@ -1,0 +1,414 @@
+//! The life cycle of a server in a Sentinel's group or in a cluster: when it may serve, and when replicas may copy it.
+//!
+//! A primary that has restarted may lack writes that its replicas have, and a full sync would spread the loss. So it compares
+//! [versions](crate::version) with its replicas first:
+//!
+//! ```text
+//!   Loading ──> Comparing ── no replica has newer data ──> Open ── first write ──> Primary
+//!      │         │   ^  ^                                   │                         ^ │
+//!      │         │   │  └──── a late replica has ───────────┘                promoted │ │ replaced
+//!      │         v   └─────────────────────┐                                          │ v
+//!      │      Settling ──> Yielding ──> Fetching, if no such replica can be promoted  │ │
+//!      │                      └───── replaced ──────────────────────────────────────> Replica
+//!      └────────────────────────────────────────────────────────────────────────────────^
+//! ```
+//!
+//! Sentinels and the cluster take a yielding primary for a failed one, and only choose the replica that replaces it.
+//! This state machine has no I/O. Its caller reads [`Service`] after each input.
+//!
+//! Invariants:
+//! 1. No replica with newer data gets a copy before this server is confirmed: by a write, by an order, or by a link to a primary.
+//! 2. No client is served while a replica is known to have newer data.
+//! 3. A confirmed server does not compare. So a primary never yields after it has accepted a write.
+//! 4. Each wait has a limit.
+
+mod claims;
+#[cfg(test)]
+mod tests;
+
+pub use claims::{Claims, ReplicaAddress};
+
+use engine::ordered::OrderedSet;
+use engine::time::SteadyMillis;
+
+use crate::version::DataVersion;
+use claims::MAX_REPLICAS;
+
+/// Time in milliseconds within which each running replica connects. Replicas try once a second.
+pub const REUNION: i64 = 2500;
+/// Longest wait in milliseconds for replicas that are up but don't connect. They may be loading their own files.
+const MAX_WAIT: i64 = 60_000;
+/// Time in milliseconds after which a replica with newer data counts as gone, unless it asks again.
+const CLAIM: i64 = 5000;
+/// The same for a replica that stops asking when PING fails. It covers the default `down-after-milliseconds`.
+const SINGLE_CLAIM: i64 = 60_000;
+/// Time in milliseconds after which a yielding primary no longer expects a failover, and fetches the newer data itself.
+const MAX_FAILOVER: i64 = 60_000;
+/// The same if no replica with the newest data can be promoted. Until then an operator can still order the primary to keep its data.
+const FETCH_DELAY: i64 = 10_000;
+/// Time in milliseconds after which a yielding primary serves its older data, if it can't fetch the newer data either.
+const MAX_YIELD: i64 = 180_000;
+
+/// What a server may do now. Gates, `plain-port`, `/readyz`, INFO and the cluster bus all read this one value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Service {
+    /// It serves in its role.
+    #[default]
+    Serving,
+    /// It loads its files.
+    Loading,
+    /// Commands on data wait, because a replica may have newer data.
+    Comparing,
+    /// A replica has newer data, and should replace this primary. Commands on data fail.
+    Yielding,
+}
+
+/// The role in which a server works.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It accepts writes.
+    Primary,
+    /// It follows a primary.
+    Replica,
+}
+
+/// This server's replicas, according to its Sentinels or its cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Census {
+    /// All replicas.
+    pub known: usize,
+    /// The replicas that don't count as down yet.
+    pub up: usize,
+    /// The part of `up` whose process seems to run.
+    pub running: usize,
+    /// True if Sentinels may be promoting one of the replicas, which would discard the writes of this primary.
+    pub may_be_promoting: bool,
+}
+
+/// A replica that asks for data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Applicant {
+    /// The version of its data.
+    pub version: DataVersion,
+    /// False if its settings or a refused write keep it from becoming the primary.
+    pub may_be_promoted: bool,
+    /// True if it gives its data to a primary that fetches it.
+    pub may_be_fetched: bool,
+    /// False if it stops asking while this primary answers PING with an error.
+    pub keeps_asking: bool,
+}
+
+/// Work for the caller of [`Lifecycle::tick`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Wait until all admitted commands have run and their writes are counted. Then call [`Lifecycle::settled`].
+    Settle,
+    /// Follow this replica until its data is here, or until that has failed. Then become the primary again.
+    Fetch(ReplicaAddress),
+    /// Report that the newer data of a replica is given up.
+    GiveUp,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    Loading,
+    Comparing,
+    /// It serves, but still gives way to a replica with newer data.
+    Open,
+    /// A replica has newer data, unless a command that is still running makes the first write.
+    Settling,
+    Yielding,
+    Fetching,
+    #[default]
+    Primary,
+    Replica,
+}
+
+/// The life cycle. The default is that of a server outside of any group, which always serves.
+#[derive(Clone, Debug)]
+pub struct Lifecycle {
+    phase: Phase,
+    is_confirmed: bool,
+    /// The version of the data, which stands still until this primary is confirmed.
+    version: DataVersion,
+    /// True if the data comes from the AOF that this server has kept, which seldom lacks a write.
+    has_own_aof: bool,
+    /// The start of the wait for the replicas.
+    since: SteadyMillis,
+    /// The time at which this primary first yielded, unless it has served since.
+    yielded_at: Option<SteadyMillis>,
+    /// The replicas that have asked for data.
+    met: OrderedSet<ReplicaAddress>,
+    claims: Claims<Applicant>,
+}
+
+impl Default for Lifecycle {
+    fn default() -> Self {
+        Lifecycle {
+            phase: Phase::Primary,
+            is_confirmed: true,
+            version: DataVersion::default(),
+            has_own_aof: false,
+            since: SteadyMillis(0),
+            yielded_at: None,
+            met: OrderedSet::new(),
+            claims: Claims::default(),
+        }
+    }
+}
+
+impl Lifecycle {
+    /// A server of a group that is about to load its files.
+    pub fn starting() -> Self {
+        Lifecycle {
+            phase: Phase::Loading,
+            is_confirmed: false,
+            ..Lifecycle::default()
+        }
+    }
+
+    /// What the server may do now.
+    pub fn service(&self) -> Service {
+        match self.phase {
+            Phase::Loading => Service::Loading,
+            Phase::Comparing | Phase::Settling | Phase::Fetching => Service::Comparing,
+            Phase::Yielding => Service::Yielding,
+            Phase::Open | Phase::Primary | Phase::Replica => Service::Serving,
+        }
+    }
+
+    /// True if the data counts, whatever the replicas have.
+    pub fn is_confirmed(&self) -> bool {
+        self.is_confirmed
+    }
+
+    /// True if the server may write on its own, as when it adopts the indexes of its cluster. Such a write confirms the data like that of
+    /// a client, but nobody waits for it. So it waits for the replicas that count as down, too.
+    pub fn may_write_unasked(&self, census: Option<Census>, now: SteadyMillis) -> bool {
+        let has_met_all = census.is_none_or(|census| self.met.len() >= census.known);
+        match self.phase {
+            Phase::Primary | Phase::Replica => true,
+            Phase::Open => has_met_all || now.0 - self.since.0 >= MAX_WAIT,
+            _ => false,
+        }
+    }
+
+    /// True while this primary follows one of its replicas; see [`Action::Fetch`].
+    pub fn is_fetching(&self) -> bool {
+        self.phase == Phase::Fetching
+    }
+
+    /// The replicas that this primary is yielding to.
+    pub fn claimants(&self) -> impl Iterator<Item = &ReplicaAddress> {
+        let replicas = self.claims.replicas();
+        replicas.filter(|_| self.phase == Phase::Yielding)
+    }
+
+    /// The server has loaded its files.
+    pub fn loaded(
+        &mut self,
+        role: Role,
+        version: DataVersion,
+        has_own_aof: bool,
+        now: SteadyMillis,
+    ) {
+        assert_eq!(self.phase, Phase::Loading, "a server starts once");
+        self.has_own_aof = has_own_aof;
+        self.begin_role(role, version, now);
+    }
+
+    /// The server has changed its role, or follows another primary.
+    pub fn changed_role(&mut self, role: Role, version: DataVersion, now: SteadyMillis) {
+        let is_expected = self.is_fetching() && role == Role::Replica;
+        if self.phase != Phase::Loading && !is_expected {
+            self.begin_role(role, version, now);
+        }
+    }
+
+    fn begin_role(&mut self, role: Role, version: DataVersion, now: SteadyMillis) {
+        (self.version, self.since) = (version, now);
+        (self.met, self.claims) = Default::default();
+        self.enter(match role {
+            Role::Replica => Phase::Replica,
+            Role::Primary if self.is_confirmed => Phase::Primary,
+            Role::Primary => Phase::Comparing,
+        });
+    }
+
+    /// The data counts from now on: a client has written, an order or an election has made this server the primary, or the group has
+    /// other means to protect its data.
+    pub fn confirm(&mut self) {
+        (self.is_confirmed, self.claims) = (true, Claims::default());
+        self.enter(match self.phase {
+            Phase::Loading => Phase::Loading,
+            Phase::Fetching | Phase::Replica => Phase::Replica,
+            _ => Phase::Primary,
+        });
+    }
+
+    /// This replica has been accepted by its primary. From now on only an order or an election makes it a primary.
+    pub fn linked(&mut self) {
+        if self.phase == Phase::Replica {
+            self.confirm();
+        }
+    }
+
+    /// The server is told to follow a primary. A fetch must not undo that.
+    pub fn demoted(&mut self) {
+        if self.is_fetching() {
+            self.enter(Phase::Replica);
+        }
+    }
+
+    /// This primary has acknowledged none of its writes, and these replicas are known to have acknowledged ones that it lacks.
+    pub fn give_way(&mut self, replicas: Vec<ReplicaAddress>, now: SteadyMillis) {
+        self.is_confirmed = false;
+        self.begin_role(Role::Primary, DataVersion::default(), now);
+        let applicant = Applicant {
+            version: crate::version::adapter::of_unknown_age(true),
+            may_be_promoted: true,
+            may_be_fetched: false,
+            // They may stop asking until their parameters are changed, too.
+            keeps_asking: false,
+        };
+        for replica in replicas {
+            self.admits(replica, applicant, now);
+        }
+    }
+
+    /// True if a client that is no server, such as a backup, gets the data now.
+    pub fn admits_tool(&self) -> bool {
+        self.service() == Service::Serving
+    }
+
+    /// Handles a replica's request for data. Returns false if the replica has to ask again later.
+    pub fn admits(
+        &mut self,
+        replica: ReplicaAddress,
+        applicant: Applicant,
+        now: SteadyMillis,
+    ) -> bool {
+        match self.phase {
+            Phase::Loading | Phase::Fetching => return false,
+            Phase::Primary | Phase::Replica => return true,
+            Phase::Comparing | Phase::Open | Phase::Settling | Phase::Yielding => {}
+        }
+        if self.met.len() < MAX_REPLICAS {
+            self.met.insert(replica.clone());
+        }
+        if applicant.version.is_newer_than(&self.version) {
+            let lasts = if applicant.keeps_asking {
+                CLAIM
+            } else {
+                SINGLE_CLAIM
+            };
+            self.claims
+                .insert(replica, SteadyMillis(now.0 + lasts), applicant);
+            if self.phase == Phase::Open {
+                self.enter(Phase::Comparing);
+            }
+            return false;
+        }
+        self.claims.remove(&replica);
+        // Redis's Sentinels would prefer the offset of an empty copy to that of a replica which has loaded its own files.
+        self.claims.is_empty() && (self.phase == Phase::Open || !self.version.is_blank())
+    }
+
+    /// The work of [`Action::Settle`] is done.
+    pub fn settled(&mut self, now: SteadyMillis) {
+        if self.phase == Phase::Settling {
+            self.yielded_at.get_or_insert(now);
+            self.enter(Phase::Yielding);
+        }
+    }
+
+    /// Handles the passing of time. `census` is None while nobody has told this server about its replicas.
+    pub fn tick(&mut self, census: Option<Census>, now: SteadyMillis) -> Option<Action> {
+        self.claims.drop_ended(now);
+        match self.phase {
+            Phase::Comparing if self.awaits_replicas(census, now) => None,
+            Phase::Comparing if self.claims.is_empty() => {
+                self.enter(Phase::Open);
+                None
+            }
+            Phase::Comparing => {
+                self.enter(Phase::Settling);
+                Some(Action::Settle)
+            }
+            Phase::Yielding => self.keep_yielding(now),
+            _ => None,
+        }
+    }
+
+    /// True if a replica that has not asked yet may have the newest data.
+    fn awaits_replicas(&self, census: Option<Census>, now: SteadyMillis) -> bool {
+        let waited = now.0 - self.since.0;
+        let Some(Census {
+            known,
+            up,
+            running,
+            may_be_promoting,
+        }) = census
+        else {
+            return waited < REUNION;
+        };
+        let is_all_at_stake = self.version.is_blank() && self.claims.is_empty();
+        // Sentinels that were set up anew know no replicas yet.
+        let is_incomplete = self.met.len() < known || is_all_at_stake && known == 0;
+        let worth_waiting_for = match (is_all_at_stake, self.has_own_aof) {
+            (true, _) => up,
+            (false, false) => running,
+            (false, true) => 0,
+        };
+        (is_incomplete || may_be_promoting) && waited < REUNION
+            || self.met.len() < worth_waiting_for && waited < MAX_WAIT
+    }
+
+    fn keep_yielding(&mut self, now: SteadyMillis) -> Option<Action> {
+        let waited = now.0 - self.yielded_at.unwrap_or(now).0;
+        if self.claims.is_empty() {
+            (self.since, self.met) = (now, OrderedSet::new());
+            self.enter(Phase::Comparing);
+            return None;
+        }
+        if waited > MAX_YIELD {
+            self.confirm();
+            return Some(Action::GiveUp);
+        }
+        let source = self.source_to_fetch(waited)?;
+        self.enter(Phase::Fetching);
+        Some(Action::Fetch(source))
+    }
+
+    /// A replica with the newest data, once this primary has `waited` long enough for such a replica to take over.
+    fn source_to_fetch(&self, waited: i64) -> Option<ReplicaAddress> {
+        let is_newest = |claim: &Applicant| {
+            let mut others = self.claims.iter();
+            !others.any(|(_, other)| other.version.is_newer_than(&claim.version))
+        };
+        let mut newest = self.claims.iter().filter(|(_, claim)| is_newest(claim));
+        let expects_failover = newest.clone().any(|(_, claim)| claim.may_be_promoted);
+        let delay = if expects_failover {
+            MAX_FAILOVER
+        } else {
+            FETCH_DELAY
+        };
+        let (source, _) = newest.find(|(_, claim)| claim.may_be_fetched)?;
+        (waited > delay).then(|| source.clone())
+    }
+
+    fn enter(&mut self, phase: Phase) {
+        self.phase = phase;
+        if self.service() == Service::Serving {
+            self.yielded_at = None;
+        }
+        let is_comparing = !matches!(phase, Phase::Loading | Phase::Primary | Phase::Replica);
+        assert!(phase != Phase::Primary || self.is_confirmed, "invariant 1");
+        assert!(
+            !matches!(phase, Phase::Open | Phase::Primary) || self.claims.is_empty(),
+            "invariant 2"
+        );
+        assert!(!(is_comparing && self.is_confirmed), "invariant 3");
+    }
+}

@@ -1,0 +1,195 @@
+use super::*;
+use crate::version::tests::counted;
+use proptest::prelude::*;
+
+fn restarted(version: DataVersion, has_own_aof: bool) -> Lifecycle {
+    let mut life = Lifecycle::starting();
+    life.loaded(Role::Primary, version, has_own_aof, SteadyMillis(0));
+    life
+}
+
+fn darter(version: DataVersion) -> Applicant {
+    Applicant {
+        version,
+        may_be_promoted: true,
+        may_be_fetched: true,
+        keeps_asking: true,
+    }
+}
+
+fn ask(life: &mut Lifecycle, port: u16, applicant: Applicant, now: i64) -> bool {
+    life.admits((String::new(), port), applicant, SteadyMillis(now))
+}
+
+fn census(known: usize, up: usize, running: usize) -> Option<Census> {
+    Some(Census {
+        known,
+        up,
+        running,
+        may_be_promoting: false,
+    })
+}
+
+/// Lets time pass. No command is running, so the data settles at once.
+fn tick(life: &mut Lifecycle, census: Option<Census>, now: i64) -> Option<Action> {
+    let action = life.tick(census, SteadyMillis(now));
+    if action != Some(Action::Settle) {
+        return action;
+    }
+    life.settled(SteadyMillis(now));
+    None
+}
+
+#[test]
+fn writes_of_the_server_itself_wait_for_a_replica_that_is_down() {
+    let (mut life, census) = (restarted(counted(1, 5), false), census(1, 0, 0));
+    let may_write = |life: &Lifecycle, now| life.may_write_unasked(census, SteadyMillis(now));
+    assert!(!may_write(&life, 0));
+    tick(&mut life, census, REUNION);
+    assert_eq!(life.service(), Service::Serving);
+    assert!(!may_write(&life, REUNION) && may_write(&life, MAX_WAIT));
+    assert!(ask(&mut life, 1, darter(counted(1, 5)), REUNION));
+    assert!(may_write(&life, REUNION));
+    assert!(!ask(&mut life, 2, darter(counted(1, 6)), REUNION));
+    assert!(!may_write(&life, MAX_WAIT));
+}
+
+#[test]
+fn the_wait_for_a_replica_follows_what_is_at_stake() {
+    let (blank, loaded) = (DataVersion::default(), counted(1, 5));
+    for (version, has_own_aof, census, limit) in [
+        (blank, false, census(0, 0, 0), REUNION),
+        (blank, true, census(1, 1, 0), MAX_WAIT),
+        (loaded, false, census(1, 1, 1), MAX_WAIT),
+        (loaded, false, census(1, 1, 0), REUNION),
+        (loaded, true, census(1, 1, 1), REUNION),
+        (loaded, true, None, REUNION),
+        (
+            loaded,
+            true,
+            Some(Census {
+                may_be_promoting: true,
+                ..Census::default()
+            }),
+            REUNION,
+        ),
+    ] {
+        let mut life = restarted(version, has_own_aof);
+        tick(&mut life, census, limit - 1);
+        assert_eq!(life.service(), Service::Comparing);
+        tick(&mut life, census, limit);
+        assert_eq!(life.service(), Service::Serving);
+    }
+}
+
+#[test]
+fn a_primary_serves_as_soon_as_all_replicas_have_no_newer_data() {
+    let mut life = restarted(counted(1, 5), false);
+    assert!(ask(&mut life, 1, darter(counted(1, 5)), 10));
+    assert!(ask(&mut life, 2, darter(counted(1, 4)), 10));
+    tick(&mut life, census(2, 2, 2), 20);
+    assert_eq!(life.service(), Service::Serving);
+}
+
+#[test]
+fn a_late_replica_wins_only_before_the_first_write() {
+    for is_written in [false, true] {
+        let mut life = restarted(counted(1, 5), false);
+        tick(&mut life, census(1, 0, 0), REUNION);
+        assert!(!ask(&mut life, 1, darter(counted(1, 6)), 90_000));
+        assert_eq!(
+            life.tick(census(1, 1, 1), SteadyMillis(90_000)),
+            Some(Action::Settle)
+        );
+        if is_written {
+            life.confirm();
+        }
+        life.settled(SteadyMillis(90_001));
+        assert_eq!(life.service() == Service::Yielding, !is_written);
+        assert_eq!(ask(&mut life, 1, darter(counted(1, 6)), 91_000), is_written);
+    }
+}
+
+#[test]
+fn a_primary_yields_until_the_replica_with_newer_data_is_gone() {
+    let mut life = restarted(DataVersion::default(), false);
+    assert!(!ask(&mut life, 1, darter(counted(1, 1)), 0));
+    assert!(!ask(&mut life, 2, darter(DataVersion::default()), 0));
+    tick(&mut life, census(2, 2, 2), CLAIM - 1);
+    assert_eq!(Vec::from_iter(life.claimants()), [&(String::new(), 1)]);
+    tick(&mut life, census(2, 1, 1), CLAIM);
+    assert!(!ask(&mut life, 2, darter(DataVersion::default()), CLAIM));
+    tick(&mut life, census(2, 1, 1), CLAIM + REUNION);
+    assert!(ask(
+        &mut life,
+        2,
+        darter(DataVersion::default()),
+        CLAIM + REUNION
+    ));
+}
+
+#[test]
+fn the_newest_data_is_fetched_if_its_replica_is_not_promoted() {
+    for (may_be_promoted, due) in [(false, FETCH_DELAY + 1), (true, MAX_FAILOVER + 1)] {
+        let mut life = restarted(counted(1, 5), false);
+        let newest = Applicant {
+            may_be_promoted,
+            ..darter(counted(1, 7))
+        };
+        let mut step = |now| {
+            ask(&mut life, 1, darter(counted(1, 6)), now);
+            ask(&mut life, 2, newest, now);
+            tick(&mut life, census(2, 2, 2), now)
+        };
+        assert_eq!(step(0), None);
+        assert_eq!(step(due - 1), None);
+        assert_eq!(step(due), Some(Action::Fetch((String::new(), 2))));
+        life.changed_role(Role::Replica, counted(1, 5), SteadyMillis(due));
+        life.linked();
+        life.changed_role(Role::Primary, counted(1, 7), SteadyMillis(due));
+        assert!(!life.is_confirmed() && ask(&mut life, 2, newest, due));
+    }
+}
+
+#[test]
+fn data_that_is_neither_promoted_nor_fetched_is_given_up_in_the_end() {
+    let mut life = restarted(counted(1, 5), false);
+    let redis = Applicant {
+        may_be_fetched: false,
+        ..darter(counted(1, 6))
+    };
+    for (now, expected) in [
+        (0, None),
+        (MAX_YIELD, None),
+        (MAX_YIELD + 1, Some(Action::GiveUp)),
+    ] {
+        assert!(!ask(&mut life, 1, redis, now));
+        assert_eq!(tick(&mut life, census(1, 1, 1), now), expected);
+    }
+    assert!(ask(&mut life, 1, redis, MAX_YIELD + 2));
+}
+
+proptest! {
+    #[test]
+    fn no_order_of_inputs_breaks_an_invariant(inputs in prop::collection::vec((0..9_u8, 0..3_u16, 0..20_000_i64), 0..40)) {
+        let (mut life, mut now) = (restarted(counted(1, 1), false), 0);
+        for (kind, number, pause) in inputs {
+            now += pause;
+            let time = SteadyMillis(now);
+            match kind {
+                0 => life.confirm(),
+                1 => life.linked(),
+                2 => life.demoted(),
+                3 => life.settled(time),
+                4 => life.give_way(vec![(String::new(), number)], time),
+                5 => life.changed_role([Role::Primary, Role::Replica][usize::from(number % 2)], counted(1, 1), time),
+                6 => {
+                    let applicant = Applicant { may_be_promoted: pause % 2 == 0, ..darter(counted(1, number.into())) };
+                    let is_protected = number == 2 && !life.is_confirmed() && life.phase != Phase::Replica;
+                    prop_assert!(!(ask(&mut life, number, applicant, now) && is_protected));
+                }
+                _ => drop(life.tick(census(2, number.into(), number.into()), time)),
+            }
+        }
+    }
+}

@@ -1,0 +1,306 @@
+//! Drives the [`Lifecycle`] of a server in a Sentinel's group or in a cluster: passes it the events of the server, and carries out
+//! its actions on core 0.
+
+pub(crate) mod gates;
+pub(crate) mod versions;
+
+use super::named_primary::begin_corrections;
+use super::replica::link::dismiss_replicas;
+use super::replica::role::{Requester, change_role, record_in_role};
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::exclusive::NO_CLIENT;
+use crate::log::shipping::complete_log;
+use crate::sessions::Hold;
+use config::topic::replication::Primary;
+use engine::command::error::CommandError;
+use engine::order::ShardId;
+use engine::shard::context::Caller;
+use engine::time::SteadyMillis;
+use peers::login::shown;
+use replication::DataVersion;
+use replication::lifecycle::{Action, Applicant, Lifecycle, ReplicaAddress, Role, Service};
+use replication::primary::{Introduction, Product, ResyncRequest};
+use replication::replica::LinkState;
+use replication::version::label::Label;
+use replication::version::{Counter, adapter};
+use runtime::waiting::Waiting;
+
+/// Replicas repeat their request after an error with this code.
+const NOT_YET: CommandError = CommandError::new(
+    "NOMASTERLINK This primary has restarted, and its replicas may have data that it lacks",
+);
+/// Time in milliseconds after which a fetch ends if it has no connection.
+const FETCH_CONNECTION: i64 = 5000;
+
+/// The state of core 0.
+#[derive(Default)]
+pub(super) struct Driver {
+    /// True once the end of the load has been noticed.
+    has_begun: bool,
+    /// The start of a fetch whose end has not been requested yet.
+    fetching_since: Option<SteadyMillis>,
+    /// The last label that the AOF was sent.
+    label: Label,
+}
+
+/// Passes an input to the life cycle. If that changes the service, waiting clients pass the gates again.
+fn change<T>(context: &mut CoreContext, input: impl FnOnce(&mut Lifecycle) -> T) -> T {
+    let (result, changed) = context.process.replication.life.change(input);
+    let Some(service) = changed else {
+        return result;
+    };
+    match service {
+        Service::Comparing => tracing::info!(
+            "Commands on data wait until the replicas have reported the versions of their data"
+        ),
+        Service::Yielding => tracing::warn!(
+            "A replica has data that this primary lacks since its restart. It serves nothing, so that the replica replaces it"
+        ),
+        Service::Serving if context.settings.replication.replicaof.is_none() => {
+            tracing::info!("No reachable replica has more data than this primary")
+        }
+        Service::Serving | Service::Loading => {}
+    }
+    context.tell_all(|core| core.context.release_all(Hold::Load));
+    result
+}
+
+/// The present role and version. The role is that of the parameters, which change before the link does.
+fn role_and_version(context: &CoreContext) -> (Role, DataVersion) {
+    let role = match context.settings.replication.replicaof {
+        Some(_) => Role::Replica,
+        None => Role::Primary,
+    };
+    let version = context.process.replication.history().version();
+    (role, version.unwrap_or_default())
+}
+
+/// On core 0, while all locks are held: the server has changed its role.
+pub(super) fn role_changed(context: &mut CoreContext) {
+    let ((role, version), now) = (role_and_version(context), context.steady);
+    change(context, |life| life.changed_role(role, version, now));
+}
+
+/// Records that a client, a Sentinel, the cluster or FAILOVER sets the role. The data of a server that is told to be the primary
+/// counts, whatever its replicas have.
+pub(crate) fn role_ordered(context: &mut CoreContext, role: Role) {
+    let replication = &context.process.replication;
+    let mut guard = replication.guard.lock();
+    (guard.is_ordered, guard.is_primary_failing) = (true, false);
+    drop(guard);
+    if role == Role::Replica {
+        return demoted(context);
+    }
+    named(context);
+    let replication = &context.process.replication;
+    // The order has to outlast the next restart, even if no client writes before it.
+    if !replication.following.is_replica() && !replication.life.lock().cycle().is_confirmed() {
+        context.tell_one(ShardId(0), versions::begin_term_by_order);
+    }
+    change(context, Lifecycle::confirm);
+}
+
+/// Records that an order, or a majority of the Sentinels, names this server as the primary.
+pub(super) fn named(context: &mut CoreContext) {
+    if std::mem::take(&mut context.process.replication.life.lock().may_be_replaced) {
+        context.tell_one(ShardId(0), versions::renew_term);
+    }
+}
+
+/// True if a primary may write without a client's command; see [`Lifecycle::may_write_unasked`].
+pub(crate) fn may_write_unasked(context: &CoreContext) -> bool {
+    let state = context.process.replication.life.lock();
+    state
+        .cycle()
+        .may_write_unasked(state.census, context.steady)
+}
+
+/// Records that this server is told to follow a primary.
+pub(super) fn demoted(context: &mut CoreContext) {
+    change(context, Lifecycle::demoted);
+}
+
+/// On core 0: the primary has accepted this replica.
+pub(super) fn linked(context: &mut CoreContext) {
+    change(context, Lifecycle::linked);
+}
+
+/// Makes this primary yield to former members that are known to have newer data. It was never elected, so it has acknowledged none of
+/// its own writes.
+pub(super) fn give_way(context: &mut CoreContext, replicas: Vec<ReplicaAddress>) {
+    let replication = &context.process.replication;
+    if replication.guard.group().is_some()
+        && !replication.following.is_replica()
+        && !replicas.is_empty()
+    {
+        replication.history().set_counter(Counter::default());
+        let now = context.steady;
+        change(context, |life| life.give_way(replicas, now));
+    }
+}
+
+/// Decides whether a replica gets data now.
+///
+/// # Errors
+/// It has to ask again.
+pub(super) fn admit(
+    context: &mut CoreContext,
+    replica: &Introduction,
+    request: Option<ResyncRequest>,
+) -> Result<(), CommandError> {
+    let replication = &context.process.replication;
+    let mut history = replication.history();
+    let version = match replica.offer {
+        Some(offer) => offer.version,
+        None => adapter::of_request(request, history.id()),
+    };
+    history.note_term_of(&version);
+    drop(history);
+    let is_in_cluster = context.process.cluster.is_some();
+    let applicant = Applicant {
+        version,
+        may_be_promoted: replica.offer.is_none_or(|offer| offer.may_be_promoted),
+        may_be_fetched: replica.offer.is_some(),
+        keeps_asking: is_in_cluster || replica.product == Product::Darter,
+    };
+    // No failover could promote a backup, or a server outside of the cluster.
+    let has_no_replicas = replication
+        .life
+        .lock()
+        .census
+        .is_some_and(|census| census.known == 0);
+    let is_outsider = is_in_cluster && has_no_replicas && replica.node_id.is_none();
+    let is_tool =
+        replica.port == 0 || replica.wants_snapshot_only || replica.is_observer || is_outsider;
+    let now = context.steady;
+    let is_admitted = change(context, |life| match is_tool {
+        true => life.admits_tool(),
+        false => life.admits(replica.address(), applicant, now),
+    });
+    is_admitted.then_some(()).ok_or(NOT_YET)
+}
+
+/// True if a primary asks this replica for its data, and has older data. It gets them although the replica has no link.
+pub(crate) fn may_fetch(context: &CoreContext, asker: &Introduction) -> bool {
+    let offer = asker.offer.filter(|offer| offer.is_fetching);
+    let own = context.process.replication.history().version();
+    own.zip(offer)
+        .is_some_and(|(own, offer)| own.is_newer_than(&offer.version))
+}
+
+/// Does the periodic work, on core 0.
+pub(super) fn run_tasks(core: &mut ServerCore) {
+    let process = core.context.process.clone();
+    let replication = &process.replication;
+    if replication.following.is_starting() || replication.history().version().is_none() {
+        return;
+    }
+    if !std::mem::replace(&mut core.replication.life.has_begun, true) {
+        return begin(&mut core.context);
+    }
+    tick(core);
+    versions::run_tasks(core);
+}
+
+/// Takes up the role with which the server has started. Only the log shows the first write, so a primary records it from here on.
+fn begin(context: &mut CoreContext) {
+    context.lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
+        record_in_role(&mut core.context, locks, |core| {
+            let (process, now) = (core.context.process.clone(), core.context.steady);
+            let replication = &process.replication;
+            let (role, version) = role_and_version(&core.context);
+            let has_own_aof = replication.life.lock().has_own_aof;
+            // Members compare their data when they connect.
+            let is_member = replication.members.knows_origin();
+            change(&mut core.context, |life| {
+                if is_member {
+                    life.confirm();
+                }
+                life.loaded(role, version, has_own_aof, now);
+            });
+            core.replication.announce_version(&mut core.context);
+            tick(core);
+            let inquiry = replication.guard.lock().inquiry.take();
+            if let Some(inquiry) = inquiry {
+                begin_corrections(&mut core.context, inquiry);
+            }
+        });
+    });
+}
+
+fn tick(core: &mut ServerCore) {
+    let (now, context) = (core.context.steady, &mut core.context);
+    let state = context.process.replication.life.lock();
+    let (census, is_fetching) = (state.census, state.cycle().is_fetching());
+    let needs_no_comparison = state.needs_no_comparison && !is_fetching;
+    drop(state);
+    if needs_no_comparison {
+        return change(context, Lifecycle::confirm);
+    }
+    match change(context, |life| life.tick(census, now)) {
+        Some(Action::Settle) => settle(context),
+        Some(Action::Fetch((host, port))) => {
+            let host = host.as_str().into();
+            let source = Primary { host, port };
+            let peer = shown(&source);
+            tracing::warn!(
+                peer,
+                "The replica {peer} has not taken over, so this primary fetches its newer data"
+            );
+            core.replication.life.fetching_since = Some(now);
+            change_role(
+                context,
+                Some(source),
+                Requester::feature("fetch"),
+                Waiting::NoReply,
+            );
+        }
+        Some(Action::GiveUp) => tracing::warn!(
+            "No replica has taken over: this primary serves its older data, and the newer writes are lost"
+        ),
+        None if is_fetching => end_fetch_if_due(core),
+        None => {}
+    }
+}
+
+fn settle(context: &mut CoreContext) {
+    context.lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
+        complete_log(&mut core.context, move |core| {
+            let (now, context) = (core.context.steady, &mut core.context);
+            change(context, |life| life.settled(now));
+            if context.process.replication.life.service() == Service::Yielding {
+                // Sentinels promote the replicas that a yielding primary lists, so only those with newer data may remain.
+                dismiss_replicas(context);
+            }
+            context.unlock_everything(locks, |_| None, |_| ());
+        });
+    });
+}
+
+/// Makes this server the primary again once it has the data, or has failed to get it. It then compares anew.
+fn end_fetch_if_due(core: &mut ServerCore) {
+    let Some(report) = core.context.process.replication.following.report() else {
+        return;
+    };
+    let now = core.context.steady;
+    let is_over = |since: &mut SteadyMillis| match report.state {
+        LinkState::Connected => true,
+        LinkState::Connect | LinkState::Connecting => now.0 - since.0 > FETCH_CONNECTION,
+        LinkState::Handshake | LinkState::Sync => false,
+    };
+    if core
+        .replication
+        .life
+        .fetching_since
+        .take_if(is_over)
+        .is_some()
+    {
+        change_role(
+            &mut core.context,
+            None,
+            Requester::feature("fetch"),
+            Waiting::NoReply,
+        );
+    }
+}
