@@ -118,10 +118,6 @@ class Run(contextlib.ExitStack, abc.ABC):
     def cause_outage(self) -> None:
         dice = self.dice
         self.kept = {}
-        for node, storage in self.storage.items():
-            # The file from a full sync has no position.
-            if storage is not Storage.AOF and (file := node.folder / "dump.rdb").exists() and b"repl-id" not in file.read_bytes():
-                self.save(node)
         self.write()
         for node in dice.sample(self.running(), len(self.storage)):
             if dice.random() < 0.5:
