@@ -35,6 +35,11 @@ pub enum JobKind {
     Kill,
     /// FORWARD RECEIPT, whose reply is not for the client.
     Receipt,
+    /// A read of the last entry of a stream, for the blocked job that follows. Its reply is not for the client.
+    LastId {
+        /// The number of that job's words after the `$` that stands for this entry.
+        later_words: usize,
+    },
     /// A command that may block on keys.
     Blocking,
     /// WAIT or WAITAOF, with the reply which says that nothing is confirmed.
@@ -48,6 +53,7 @@ impl JobKind {
             self,
             JobKind::Ordinary
                 | JobKind::Scan
+                | JobKind::LastId { .. }
                 | JobKind::Exec {
                     is_watched: false,
                     ..
@@ -118,6 +124,8 @@ pub(super) struct Job {
     pub(super) with_scripts: bool,
     /// True if it may publish messages whose order has to be kept.
     pub(super) publishes: bool,
+    /// True once jobs of the kind [`JobKind::LastId`] have been put before it.
+    pub(super) has_asked_for_ids: bool,
 }
 
 impl Job {
@@ -133,6 +141,7 @@ impl Job {
             failures: 0,
             redirection: None,
             publishes: false,
+            has_asked_for_ids: false,
             // A refusal for a missing script would end the watch.
             with_scripts: command.kind.needs_watch() && command.kind != JobKind::Watch,
         }
@@ -319,8 +328,17 @@ impl Jobs {
 
     /// Lets a refused read of streams go on where it has waited.
     pub(super) fn take_last_ids(&mut self, number: u64, refusal: &[u8]) {
+        self.change_request(number, |requests| with_last_ids(requests, refusal));
+    }
+
+    /// Replaces the request of a job, unless `change` returns None.
+    pub(super) fn change_request(
+        &mut self,
+        number: u64,
+        change: impl FnOnce(&[u8]) -> Option<Vec<u8>>,
+    ) {
         if let Some(job) = self.get(number)
-            && let Some(request) = with_last_ids(&job.request, refusal)
+            && let Some(request) = change(&job.request)
         {
             let before = job.memory();
             job.request = request;

@@ -35,6 +35,7 @@ mod feeds;
 mod greeting;
 mod invariants;
 mod jobs;
+mod last_ids;
 mod links;
 mod local_reads;
 pub mod owner;

@@ -179,6 +179,8 @@ impl Forwarder {
             && let Some(reply) = with_short_cursor(outcome.bytes())
         {
             out.push(Action::Reply(id, job.place, Frame::Made(reply)));
+        } else if let JobKind::LastId { later_words } = job.kind {
+            client.take_last_id(later_words, &outcome);
         } else if job.kind != JobKind::Receipt {
             out.push(Action::Reply(id, job.place, outcome.frame));
         }
@@ -286,7 +288,12 @@ impl Forwarder {
         match refusal {
             Refusal::NoScript => job.with_scripts = true,
             Refusal::Revoked => {}
-            Refusal::Later(why) => client.obstacle = why,
+            Refusal::Later(why) => {
+                client.obstacle = why;
+                if self.owners.view().is_some() && client.ask_for_last_ids(expected.job) {
+                    self.agenda.add(id, now);
+                }
+            }
             Refusal::Elsewhere(redirection) => {
                 client.obstacle = "the servers disagree about the owner".to_owned();
                 job.redirection = self.owners.view().is_some().then_some(redirection);

@@ -152,7 +152,7 @@ impl Forwarder {
             if is_ordered && *lane.get_or_insert_with(|| node.clone()) != node {
                 break;
             }
-            let is_receipt = job.kind == JobKind::Receipt;
+            let prepares_next = matches!(job.kind, JobKind::Receipt | JobKind::LastId { .. });
             if is_ordered
                 && job.publishes
                 && let Ok(node) = &node
@@ -182,8 +182,8 @@ impl Forwarder {
             }
             let client = self.clients.get(id);
             let is_full = is_ordered && client.is_some_and(|client| client.jobs.is_window_full());
-            // Only the first job can be split, and a receipt runs alone.
-            if is_separated || is_receipt || is_full {
+            // Only the first job can be split, and a job that prepares the next one runs alone.
+            if is_separated || prepares_next || is_full {
                 break;
             }
         }

@@ -127,19 +127,25 @@ pub fn add_last_ids(refusal: &mut Vec<u8>, ids: &Args<'_>) {
 pub(super) fn with_last_ids(requests: &[u8], refusal: &[u8]) -> Option<Vec<u8>> {
     let text = text_of(refusal);
     let (_, ids) = text.split_once(IDS)?;
-    let mut last = requests;
-    while let Some(len) = element_len(last).filter(|len| *len < last.len()) {
-        last = &last[len..];
-    }
-    let mut words: Vec<_> = array_elements(last).into_iter().filter_map(bulk).collect();
+    let (earlier, mut words) = last_request(requests);
     for (word, id) in words.iter_mut().rev().zip(ids.rsplit(' ')) {
         if *word == b"$" {
             *word = id.as_bytes();
         }
     }
-    let mut changed = requests[..requests.len() - last.len()].to_vec();
+    let mut changed = earlier.to_vec();
     write_words(&mut changed, &words);
     Some(changed)
+}
+
+/// Splits the requests of a job into the bytes before the last request, and the words of that request.
+pub(super) fn last_request(requests: &[u8]) -> (&[u8], Vec<&[u8]>) {
+    let mut last = requests;
+    while let Some(len) = element_len(last).filter(|len| *len < last.len()) {
+        last = &last[len..];
+    }
+    let words = array_elements(last).into_iter().filter_map(bulk).collect();
+    (&requests[..requests.len() - last.len()], words)
 }
 
 /// The text of a reply of one line.

@@ -105,6 +105,20 @@ class TwoNodes(PlainTest):
         for reader in self.clients:
             self.assertEqual(reader.read(), [[A, [["2-0", ["f", "v"]]]]])
 
+    def test_a_reader_of_streams_that_is_put_off_by_a_move_skips_no_entry(self) -> None:
+        writer = self.connect(self.owner)
+        writer(f"XADD {A} 1 f v", f"XADD {A}quiet 5 f v", f"XADD {A}quiet 6 f v", f"XDEL {A}quiet 6")
+        open_slot(THIRDS[0], self.owner, self.other, [A])
+        self.clients[1]("HELLO 3")
+        for reader in self.clients:
+            reader.send(f"XREAD BLOCK 0 STREAMS {A} {A}quiet {A}missing $ $ $")
+        # Each reader asks the target for the stream that has moved, and for the missing one.
+        until("the last IDs", lambda: "calls=4," in self.other.fields("INFO", "commandstats").get("cmdstat_xread", ""))
+        writer(f"XADD {A} 2 f v")
+        self.cluster.move_by_keys(THIRDS[0], self.owner, self.other)
+        entries = [["2-0", ["f", "v"]]]
+        self.assertEqual([reader.read() for reader in self.clients], [[[A, entries]], ("%", [A, entries])])
+
     def test_invalid_commands_do_not_reveal_the_cluster(self) -> None:
         at_owner, elsewhere = (client("MULTI", f"SSUBSCRIBE {A}", "EXEC") for client in self.clients)
         self.assertEqual(elsewhere, at_owner)

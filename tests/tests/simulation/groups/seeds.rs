@@ -39,11 +39,6 @@ const KNOWN_FAULTS: &[KnownFault] = &[
         rule: Rule::MessagesInOrder,
         seeds: &[10306],
     },
-    KnownFault {
-        cause: "plain-port resolves the `$` of XREAD only after a slot move",
-        rule: Rule::NoSkippedEntry,
-        seeds: &[12710],
-    },
 ];
 
 #[test]
