@@ -458,12 +458,14 @@ fn a_server_that_has_taken_over_stays_the_primary() {
     world.fake(3).follows = None;
     world.fake(PRIMARY).follows = Some(3);
     assert_eq!(world.text("SENTINEL FAILOVER m"), "+OK");
-    world.run(2000);
+    world.run(250);
     assert_eq!(
         world.primary(),
         PRIMARY,
         "the other switch may still be announced"
     );
+    world.run(1750);
+    assert_eq!(world.primary(), 3, "it follows within two seconds");
     agree(&mut world);
     world.run(40_000);
     assert_eq!(world.primary(), 3);

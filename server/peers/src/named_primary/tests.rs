@@ -95,8 +95,13 @@ fn a_primary_that_is_being_replaced_waits_for_its_successor() {
         (2, 7001, "master"),
     ];
     let mut settings = settings(&[changing_sentinel(views)]);
-    choose_role(&mut settings, None, &Certificates::default());
-    assert_eq!(settings.replication.replicaof.map(|it| it.port), Some(7001));
+    let mut inquiry = choose_role(&mut settings, None, &Certificates::default()).unwrap();
+    for _ in 0..2 {
+        assert!(inquiry.census().is_some_and(|it| it.may_be_promoting));
+        let answer = inquiry.ask_again(&settings).expect("the Sentinel answers");
+        inquiry.take_answer(&answer, true);
+    }
+    assert_eq!(inquiry.role.map(|it| it.port), Some(7001));
 }
 
 #[test]
