@@ -672,6 +672,17 @@ fn only_a_primary_that_its_sentinels_have_named_numbers_a_term_by_the_clock() {
 
 #[test]
 #[ignore = "starts processes"]
+fn a_backup_waits_while_a_restarted_primary_waits_for_its_replica() {
+    let mut pair = Pair::start("backup", Watcher::Darter, &[]);
+    assert!(say(&pair.primary, "SAVE").is_ok());
+    pair.replica.kill();
+    pair.restart_primary();
+    let reply = say(&pair.primary, "PSYNC ? -1").to_string();
+    assert!(reply.contains("FULLRESYNC"), "{reply}");
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn a_sentinel_follows_the_failover_of_a_client() {
     let pair = Pair::start("by-client", Watcher::Darter, &[]);
     // Otherwise the former primary would soon count as down, and the Sentinel would follow for that reason.

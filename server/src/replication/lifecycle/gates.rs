@@ -1,11 +1,13 @@
 //! Gate of a primary that has restarted, and may lack data that its replicas have.
 
+use super::is_tool;
 use crate::sessions::Hold;
 use crate::sessions::gates::flags::{KEYSPACE, WRITES};
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::id::Known;
+use engine::command::listing::listed;
 use replication::lifecycle::Service;
 
 /// Replicas of Darter accept this code as a reply to their PING, and so keep reporting their data.
@@ -35,7 +37,15 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         Service::Yielding if uses_data || row.is(Known::Ping) && !is_in_cluster => {
             Err(OUTDATED.into())
         }
-        Service::Loading | Service::Comparing if uses_data => Err(Stop::Hold(Hold::Load)),
+        Service::Loading | Service::Comparing if uses_data || is_sync_of_tool(candidate) => {
+            Err(Stop::Hold(Hold::Load))
+        }
         _ => Ok(()),
     }
+}
+
+/// A backup waits like any reader, as it would not ask again. The request of a replica has to pass, because it reports that replica's data.
+fn is_sync_of_tool(candidate: &mut Candidate<'_>) -> bool {
+    [listed(b"psync"), listed(b"sync")].contains(&Some(candidate.command))
+        && is_tool(candidate.connection.replication.introduction())
 }

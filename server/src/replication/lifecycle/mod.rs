@@ -171,14 +171,17 @@ pub(super) fn admit(
         .census
         .is_some_and(|census| census.known == 0);
     let is_outsider = is_in_cluster && has_no_replicas && replica.node_id.is_none();
-    let is_tool =
-        replica.port == 0 || replica.wants_snapshot_only || replica.is_observer || is_outsider;
     let now = context.steady;
-    let is_admitted = change(context, |life| match is_tool {
+    let is_admitted = change(context, |life| match is_tool(replica) || is_outsider {
         true => life.admits_tool(),
         false => life.admits(replica.address(), applicant, now),
     });
     is_admitted.then_some(()).ok_or(NOT_YET)
+}
+
+/// True for a client that copies the data, but is no server.
+fn is_tool(replica: &Introduction) -> bool {
+    replica.port == 0 || replica.wants_snapshot_only || replica.is_observer
 }
 
 /// True if a primary asks this replica for its data, and has older data. It gets them although the replica has no link.
