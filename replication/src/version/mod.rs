@@ -61,7 +61,7 @@ pub struct LastWrite {
     pub term: u64,
     /// The number of the write within the term. A transaction is one write.
     pub number: u64,
-    /// The [mark](LastWrite::mark) of the data of another group with which this group has begun, as from an imported backup.
+    /// The mark of the data of another group with which this group has begun, as from an imported backup.
     pub origin: Option<GroupMark>,
 }
 
