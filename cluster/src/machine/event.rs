@@ -49,7 +49,7 @@ pub struct Replication {
     pub offset: u64,
     /// The version of the data.
     pub version: DataVersion,
-    /// What the life cycle of the server allows.
+    /// The server's state of service: serving, loading, comparing or yielding.
     pub service: Service,
     /// The primary that [`super::Action::Follow`] named last, and the state of the copy. None on a primary.
     pub source: Option<(NodeId, Sync)>,

@@ -1,4 +1,4 @@
-//! What a Darter tells other nodes about its data, in an extension of each heartbeat:
+//! A node's state of service, fitness for election and data version. Darter sends them in an extension of each heartbeat:
 //!
 //! ```text
 //!   service=serving,fitness=recent,has_data=1,..      the rest is the text of the version

@@ -49,7 +49,7 @@ const FETCH_DELAY: i64 = 10_000;
 /// Time in milliseconds after which a yielding primary serves its older data, if it can't fetch the newer data either.
 const MAX_YIELD: i64 = 180_000;
 
-/// What a server may do now. Gates, `plain-port`, `/readyz`, INFO and the cluster bus all read this one value.
+/// A server's state of service, which decides whether commands on data run. Gates, `plain-port`, `/readyz`, INFO and the cluster bus all read this one value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Service {
@@ -168,7 +168,7 @@ impl Lifecycle {
         }
     }
 
-    /// What the server may do now.
+    /// The server's present state of service.
     pub fn service(&self) -> Service {
         match self.phase {
             Phase::Loading => Service::Loading,
@@ -184,7 +184,7 @@ impl Lifecycle {
     }
 
     /// True if the server may write on its own, as when it adopts the indexes of its cluster. Such a write confirms the data like that of
-    /// a client, but nobody waits for it. So it waits for the replicas that count as down, too.
+    /// a client, but no client is waiting for its reply. So the write can be put off until replicas that count as down have reported, too.
     pub fn may_write_unasked(&self, census: Option<Census>, now: SteadyMillis) -> bool {
         let has_met_all = census.is_none_or(|census| self.met.len() >= census.known);
         match self.phase {
@@ -323,7 +323,7 @@ impl Lifecycle {
         }
     }
 
-    /// Handles the passing of time. `census` is None while nobody has told this server about its replicas.
+    /// Handles the passing of time. `census` is None until the Sentinels or the cluster have reported this server's replicas.
     pub fn tick(&mut self, census: Option<Census>, now: SteadyMillis) -> Option<Action> {
         self.claims.drop_ended(now);
         match self.phase {

@@ -9,7 +9,7 @@ use crate::id::GroupMark;
 use crate::primary::ResyncRequest;
 use crate::{ReplicationId, ReplicationOffset};
 
-/// What any server can tell about its data.
+/// The facts that every server and file shows, even without a count of writes: whether there are keys, and the replication position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Estimate {
     /// True if there are keys, or if a write is known to have reached the data.

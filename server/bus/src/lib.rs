@@ -38,7 +38,7 @@ pub trait LocalServer: Send + Sync {
     fn offset(&self) -> u64;
     /// The version of the data.
     fn version(&self) -> replication::DataVersion;
-    /// What the life cycle of the server allows.
+    /// The server's state of service: serving, loading, comparing or yielding.
     fn service(&self) -> replication::lifecycle::Service;
     /// State of the data, if the server is a replica.
     fn sync(&self) -> machine::Sync;

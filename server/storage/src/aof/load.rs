@@ -129,11 +129,11 @@ fn cannot_move(settings: &Settings, folder: &Folder, error: &std::io::Error) -> 
 pub struct LogEnd {
     /// A repair of the last file that is postponed. A load reads its result.
     pub(crate) repair: Option<Repair>,
-    /// What the files say about their data.
+    /// The annotations that the load has read from the files, and whether the files had data.
     pub(crate) found: Found,
 }
 
-/// What the files of an AOF say about their data.
+/// The annotations in the files of an AOF, and whether the files have data.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
     /// The last note of a member.

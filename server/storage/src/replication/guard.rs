@@ -1,4 +1,4 @@
-//! What a server knows about the group of its Sentinels.
+//! The Sentinels' group to which this server belongs, and the state of that group's primary.
 
 use config::value::Text;
 use parking_lot::{Mutex, MutexGuard};

@@ -34,7 +34,7 @@ impl State {
 }
 
 impl Life {
-    /// What the server may do now.
+    /// The server's present state of service.
     #[inline]
     pub fn service(&self) -> Service {
         match self.service.load(Ordering::Acquire) {

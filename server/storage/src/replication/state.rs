@@ -54,7 +54,7 @@ pub struct ReplicationState {
     pub members: Members,
     /// State for `sentinels` and `with-sentinel`.
     pub guard: Guard,
-    /// What this server may do, as one of a Sentinel's group or of a cluster.
+    /// The life cycle of this server, which decides whether it may serve as part of a Sentinel's group or of a cluster.
     pub life: Life,
     /// The Sentinels of this server's group, as known at its start.
     pub sentinels: OnceLock<Sentinels>,
