@@ -5,7 +5,7 @@ use super::slot_keys::find_used_slots;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
-use crate::replication::lifecycle::role_ordered;
+use crate::replication::lifecycle::{role_ordered, role_with};
 use crate::replication::members::on_primary::leave_members;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::role::{Requester, change_role_then};
@@ -14,7 +14,6 @@ use bus::exchange::{Asker, Duty, ToBus};
 use config::topic::replication::Primary;
 use engine::command::error::CommandError;
 use engine::shard::DbIndex;
-use replication::lifecycle::Role;
 use replication::version::Counter;
 use runtime::waiting::Waiting;
 
@@ -109,14 +108,7 @@ impl CoreCluster {
         wanted: Option<Primary>,
         result: ToBus,
     ) {
-        role_ordered(
-            context,
-            if wanted.is_some() {
-                Role::Replica
-            } else {
-                Role::Primary
-            },
-        );
+        role_ordered(context, role_with(wanted.as_ref()));
         if context.settings.replication.replicaof == wanted {
             return self.end_duty(context, Some(result));
         }

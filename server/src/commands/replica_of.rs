@@ -1,7 +1,7 @@
 //! REPLICAOF and SLAVEOF: make this server a replica or a primary.
 
 use crate::commands::call::{Answered, Call, Done, Handler};
-use crate::replication::lifecycle::role_ordered;
+use crate::replication::lifecycle::{role_ordered, role_with};
 use crate::replication::replica::role::{FAILING_OVER, Requester, change_role};
 use config::topic::replication::Primary;
 use config::value::Text;
@@ -13,7 +13,6 @@ use engine::command::row::row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
-use replication::lifecycle::Role;
 
 const FLAGS: Flags = Flags::ADMIN
     .union(Flags::NOSCRIPT)
@@ -92,12 +91,7 @@ fn replica_of(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> 
         client: Some(call.connection.id),
         text: call.connection.identity().logged(),
     };
-    let role = if wanted.is_some() {
-        Role::Replica
-    } else {
-        Role::Primary
-    };
-    role_ordered(&mut call.core.context, role);
+    role_ordered(&mut call.core.context, role_with(wanted.as_ref()));
     change_role(&mut call.core.context, wanted, from, call.waiting);
     Ok(Answered::Later)
 }

@@ -66,12 +66,17 @@ fn change<T>(context: &mut CoreContext, input: impl FnOnce(&mut Lifecycle) -> T)
     result
 }
 
-/// The present role and version. The role is that of the parameters, which change before the link does.
-fn role_and_version(context: &CoreContext) -> (Role, DataVersion) {
-    let role = match context.settings.replication.replicaof {
+/// The role of a server that follows `primary`, or that follows no server.
+pub(crate) fn role_with(primary: Option<&Primary>) -> Role {
+    match primary {
         Some(_) => Role::Replica,
         None => Role::Primary,
-    };
+    }
+}
+
+/// The present role and version. The role is that of the parameters, which change before the link does.
+fn role_and_version(context: &CoreContext) -> (Role, DataVersion) {
+    let role = role_with(context.settings.replication.replicaof.as_ref());
     let version = context.process.replication.history().version();
     (role, version.unwrap_or_default())
 }
