@@ -6,6 +6,7 @@ pub mod crowd;
 pub mod filling;
 pub mod harm;
 pub mod live_node;
+mod output;
 mod ports;
 mod program;
 pub mod replicas;

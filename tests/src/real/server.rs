@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::free_address;
+use super::output::Output;
 use super::program::binary;
 
 /// Time limit for the start of a server.
@@ -21,6 +22,7 @@ pub struct Server {
     address: SocketAddr,
     /// Working directory for its files, unless an option sets another one.
     folder: PathBuf,
+    output: Output,
 }
 
 impl Server {
@@ -107,14 +109,15 @@ impl Server {
         let folder = std::env::temp_dir().join(folder);
         fs::create_dir_all(&folder).expect("the directory can be created");
         command.current_dir(&folder).env("LC_ALL", "C");
-        command.stdin(Stdio::null()).stdout(Stdio::null());
-        command.stderr(Stdio::null());
+        command.stdin(Stdio::null());
+        let output = Output::of(&mut command);
         let process = spawn(&mut command);
         let mut server = Server {
             command,
             process,
             address,
             folder,
+            output,
         };
         server.wait_until_ready();
         server
@@ -285,6 +288,9 @@ impl Drop for Server {
         let _ = self.process.kill();
         let _ = self.process.wait();
         let _ = fs::remove_dir_all(&self.folder);
+        if std::thread::panicking() {
+            self.output.print_end(self.address);
+        }
     }
 }
 
