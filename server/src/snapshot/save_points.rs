@@ -1,6 +1,7 @@
 //! Automatic snapshots: at save points (`save`: a number of changes within a number of seconds), and those that BGSAVE SCHEDULE
 //! has postponed.
 
+use super::refusal::cannot_save;
 use super::save::{Claim, begin_save, claim_snapshot};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -28,14 +29,18 @@ pub(super) fn check_save_points(context: &mut CoreContext) {
     let reached = points
         .iter()
         .find(|point| changes >= point.changes && seconds > point.seconds as i64);
-    if let Some(point) = reached
-        && let Ok(claim) = claim_snapshot(context, Purpose::Background)
-    {
-        tracing::info!(
-            "{} changes in {} seconds. Saving...",
-            point.changes,
-            point.seconds
-        );
+    // While writes are refused, no change could reach a save point.
+    let is_due = reached.is_some() || cannot_save(&context.process, &context.settings);
+    let reached = reached.map(|point| (point.changes, point.seconds));
+    if is_due && let Ok(claim) = claim_snapshot(context, Purpose::Background) {
+        match reached {
+            Some((changes, seconds)) => {
+                tracing::info!("{changes} changes in {seconds} seconds. Saving...")
+            }
+            None => {
+                tracing::info!("The last snapshot has failed, so writes are refused. Saving...")
+            }
+        }
         save_in_background(context, claim, |_| ());
     }
 }
