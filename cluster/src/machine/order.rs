@@ -130,12 +130,15 @@ fn refuse<T>(why: &str) -> Result<T, String> {
 }
 
 impl Machine {
-    /// Carries out a command. If it extends this node's claim to slots, the reply waits until that is durable.
+    /// Carries out a command. If it sets this node's role, or extends its claim to slots, the reply waits until that is durable.
     pub(super) fn obey(&mut self, client: ClientId, order: Order, facts: Facts) {
         if order == Order::Receipt {
             return self.receipts.queued.push(client);
         }
-        let must_save = order == Order::SaveConfig;
+        let must_save = matches!(
+            order,
+            Order::SaveConfig | Order::Replicate(_) | Order::LeaveGroup
+        );
         let is_meet = matches!(order, Order::Meet(_));
         let reply = self.apply(order, facts);
         if is_meet && self.delay_reply(client) {
