@@ -122,7 +122,7 @@ impl Machine {
     }
 
     /// Informs the sender about nodes that own slots of its claim with a greater epoch.
-    fn correct(&mut self, sender: NodeKey, header: &Header) {
+    pub(super) fn correct(&mut self, sender: NodeKey, header: &Header) {
         let owners = self.owners.iter().filter(|(owner, _)| {
             *owner != sender && self.config_epoch_of(*owner) > header.config_epoch
         });

@@ -28,6 +28,8 @@ impl Machine {
                 let label = self.label(candidate);
                 let line = format!("No vote for {label} in epoch {epoch}: {reason}");
                 self.log_about(candidate, Level::Warning, line);
+                // If its primary has taken a new epoch just before the failure, nothing else would tell this replica.
+                self.correct(candidate, request);
             }
             None => {
                 let now = self.now.steady;
