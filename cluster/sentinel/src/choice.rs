@@ -112,8 +112,8 @@ impl Group {
         let electable = self.electable(cx);
         let obstacle = |one: &Server| match (self.obstacle(one, cx), electable) {
             (Some(obstacle), Electable::Any | Electable::Members) => Some(obstacle),
-            // The age of its data is known exactly, so the time without a link does not matter.
-            (None | Some(Obstacle::LinkDown(..)), _) => match electable {
+            // The age of its data is known exactly, so neither its version nor the time without a link matters.
+            (None | Some(Obstacle::LinkDown(..) | Obstacle::Outdated), _) => match electable {
                 Electable::None(why) => Some(Obstacle::Unelectable(why)),
                 _ => (!electable.includes(one.member.as_ref())).then_some(Obstacle::Behind),
             },
@@ -171,7 +171,10 @@ impl Group {
             Some(follows) => cx.names.leads_to(&one.address, follows),
             None => self.is_alias(one),
         })?;
-        let is_suitable = successor.role == Role::Primary && self.obstacle(successor, cx).is_none();
+        // An operator's FAILOVER may have chosen a replica that no Sentinel would have.
+        let obstacle = self.obstacle(successor, cx);
+        let is_suitable = successor.role == Role::Primary
+            && matches!(obstacle, None | Some(Obstacle::PriorityZero));
         is_suitable.then_some(successor.id)
     }
 
@@ -210,10 +213,10 @@ impl Group {
             _ if replica.down.is_down => Obstacle::Down,
             _ if self.is_alias(replica) && primary_down.is_none() => Obstacle::Alias,
             _ if !replica.link.is_connected() => Obstacle::Disconnected,
-            _ if replica.priority == 0 => Obstacle::PriorityZero,
             _ if silent > cx.periods.ping.saturating_mul(REPLY_PERIODS) => Obstacle::Silent(silent),
             None => Obstacle::NoInfo,
             Some(age) if age > info_allowed => Obstacle::OldInfo(age, info_allowed),
+            Some(_) if replica.priority == 0 => Obstacle::PriorityZero,
             Some(_) if replica.link_down > link_allowed => {
                 Obstacle::LinkDown(replica.link_down, link_allowed)
             }

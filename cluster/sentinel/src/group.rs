@@ -66,8 +66,8 @@ pub(super) struct Group {
     pub(super) config_epoch: u64,
     pub(super) primary: Server,
     pub(super) replicas: Vec<Server>,
-    /// Servers that only a list of members names. A copy of a group's files lists the original servers, so these get neither
-    /// hello messages nor roles until they report a primary of this group.
+    /// Servers that only a list of members names, or that the primary follows. They may belong to others: a copy of a group's files lists
+    /// the original servers. So these get neither hello messages nor roles until their reports link them to this group.
     pub(super) unconfirmed: Vec<Server>,
     /// Other Sentinels by their ids.
     pub(super) voters: OrderedMap<String, Voter>,
@@ -163,7 +163,7 @@ impl Group {
     fn keep_links(&mut self, peers: &mut Peers, cx: &mut Context) {
         let down_after = self.options.down_after;
         let is_urgent = self.primary.down.is_down || self.failover.is_some();
-        if !is_urgent {
+        if !is_urgent && self.primary.role == Role::Primary {
             for mut server in self.unconfirmed.drain(..) {
                 server.link.close(cx);
             }

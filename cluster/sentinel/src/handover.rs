@@ -3,6 +3,7 @@
 
 use data::resp::value::Value;
 use data::time::SteadyMillis;
+use replication::version::Comparison;
 
 use super::action::Level;
 use super::address::Address;
@@ -12,7 +13,7 @@ use super::group::Group;
 use super::info::Role;
 use super::link::Request;
 use super::notice;
-use super::role::{abort_handover, finish_change};
+use super::role::{abort_handover, change_role, finish_change};
 use super::server::{Server, ServerId};
 
 /// Longest wait for the link of a replica, and longest pause of writes, in milliseconds.
@@ -208,6 +209,18 @@ impl Group {
 
     /// Continues without the primary's help, unless the replica has failed.
     fn promote_after(&mut self, replica: ServerId, why: &str, cx: &mut Context) -> bool {
+        let is_rival = |one: &Server| {
+            one.id != replica
+                && one.role == Role::Primary
+                && !one.down.is_down
+                && !self.is_alias(one)
+        };
+        if self.primary.is_outdated || self.replicas.iter().any(is_rival) {
+            return self.keep_primary(
+                "another server may have newer data than the selected one",
+                cx,
+            );
+        }
         if self.is_left_behind(replica, cx) {
             return self.keep_primary("the selected one has no link to the primary", cx);
         }
@@ -255,6 +268,36 @@ impl Group {
         if selected.is_some() {
             // The replica would lack the writes from now on.
             self.abort(notice::REPLICA_TIMEOUT, cx);
+        }
+    }
+
+    /// Gives the primary its role back if the replica that has taken over has restarted as its replica, before any Sentinel has announced
+    /// the switch. Otherwise each would follow the other. If that replica has newer data, a failover promotes it.
+    pub(super) fn end_circle(&mut self, cx: &mut Context) {
+        let (primary, follows) = (&self.primary, self.primary.follows());
+        let is_partner = |one: &Server| {
+            let is_fresh = one.info.as_ref().is_some_and(|it| cx.age(it.at) <= MARGIN);
+            follows
+                .as_ref()
+                .is_some_and(|it| cx.names.leads_to(&one.address, it))
+                && is_fresh
+                && self.follows_primary(one, cx)
+                && cx.age(one.primary_since.max(one.up_since)) > MARGIN
+                && one.compare(primary) != Comparison::Newer
+        };
+        let is_idle = self.failover.is_none() && self.adoption.is_none() && !primary.hands_over;
+        let is_demoted = primary.role == Role::Replica && cx.age(primary.primary_since) > MARGIN;
+        if is_idle
+            && is_demoted
+            && primary.may_be_ordered(cx)
+            && self.replicas.iter().any(is_partner)
+        {
+            let line = format!(
+                "{}: the primary and a replica follow each other, so the primary gets its role back",
+                self.name
+            );
+            cx.log_about(&primary.address, Level::Notice, line);
+            change_role(&mut self.primary, &["NO", "ONE"], &self.access, cx);
         }
     }
 

@@ -111,7 +111,9 @@ impl Info {
             "announced_host" => self.host = Some(value.to_owned()),
             "master_outdated" => self.is_outdated = value == "1",
             "master_replid" => self.history = Some(value.to_owned()),
-            "master_replid2" => self.former = Some(value.to_owned()),
+            "master_replid2" if value.bytes().any(|digit| digit != b'0') => {
+                self.former = Some(value.to_owned())
+            }
             _ if name.starts_with("db") && value.starts_with("keys=") => self.has_keys = Some(true),
             _ => {}
         }

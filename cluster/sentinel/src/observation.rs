@@ -32,7 +32,7 @@ impl Group {
             cx.names.look_up(&name, cx.now, &mut cx.out);
         }
         if let Some(index) = self.unconfirmed.iter().position(|one| one.id == id) {
-            return self.confirm_member(index, cx);
+            return self.confirm_server(index, &info, cx);
         }
         self.identify(id, &info, cx);
         self.note_link(id, cx);
@@ -42,7 +42,7 @@ impl Group {
             self.find_replicas(&info.replicas, cx);
         }
         if self.primary.down.is_down {
-            self.probe_members(id, cx);
+            self.probe(self.unknown_members(id), cx);
         }
         if cx.tilt.is_active() {
             return;
@@ -52,9 +52,13 @@ impl Group {
             for replica in &mut self.replicas {
                 replica.request_news(&self.access, cx);
             }
+            // A new replica may have taken over before the primary has listed it.
+            let follows = self.primary.primary_host.clone();
+            self.probe(follows.map(|host| (host, self.primary.primary_port)), cx);
         }
         if is_primary {
             self.note_missed_writes(cx);
+            self.end_circle(cx);
             return self.end_stuck_handover(cx);
         }
         match role {
@@ -169,9 +173,9 @@ impl Group {
             .collect()
     }
 
-    /// Starts polling INFO of the unknown servers in this replica's list of members, to learn their primary.
-    fn probe_members(&mut self, id: ServerId, cx: &mut Context) {
-        for (host, port) in self.unknown_members(id) {
+    /// Starts polling INFO of those `servers` that are unknown, to learn whether they belong to the group.
+    fn probe(&mut self, servers: impl IntoIterator<Item = (String, u16)>, cx: &mut Context) {
+        for (host, port) in servers {
             let Some(address) = cx.address(&host, port) else {
                 self.refuse_name(&host, port, cx);
                 continue;
@@ -186,9 +190,13 @@ impl Group {
         }
     }
 
-    /// Makes an unconfirmed server a replica if it follows a server of the group.
-    fn confirm_member(&mut self, index: usize, cx: &mut Context) {
-        if self.follows_own(&self.unconfirmed[index], cx) {
+    /// Makes an unconfirmed server a replica if it follows a server of the group, or has taken over from the primary. Then both have
+    /// left the same history.
+    fn confirm_server(&mut self, index: usize, info: &Info, cx: &mut Context) {
+        let has_taken_over = info.role == Some(Role::Primary)
+            && info.former.is_some()
+            && info.former == self.primary.former;
+        if has_taken_over || self.follows_own(&self.unconfirmed[index], cx) {
             let mut server = self.unconfirmed.remove(index);
             server.link.close(cx);
             let address = &server.address;

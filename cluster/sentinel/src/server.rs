@@ -153,6 +153,8 @@ pub(super) struct Server {
     pub(super) mistaken: Option<SteadyMillis>,
     /// Replication ID of its data.
     pub(super) history: Option<String>,
+    /// Replication ID before the last change of the primary, if there was one.
+    pub(super) former: Option<String>,
     /// Arguments of the SLAVEOF in the last transaction, unless the server has refused that command.
     pub(super) order: Option<[String; 2]>,
     /// SCRIPT KILL was sent since the server is down.
@@ -203,6 +205,7 @@ impl Server {
             identity: Identity::default(),
             mistaken: None,
             history: None,
+            former: None,
             order: None,
             is_script_killed: false,
         }
@@ -281,6 +284,7 @@ impl Server {
         self.has_left_members =
             info.member.is_none() && (self.has_left_members || self.member.is_some());
         self.history.clone_from(&info.history);
+        self.former.clone_from(&info.former);
         self.member.clone_from(&info.member);
         self.listed.clone_from(&info.replicas);
         self.online.clone_from(&info.online);
