@@ -1,8 +1,9 @@
 //! Outputs of the [`Forwarder`](super::Forwarder).
 
 use std::ops::Range;
+use std::sync::Arc;
 
-use super::{ClientId, Coverage, LinkId, Node};
+use super::{Address, ClientId, Coverage, LinkId, Node};
 
 /// Work for the caller, to be done in order.
 #[derive(Debug)]
@@ -39,6 +40,8 @@ pub enum Action {
     Dismiss(ClientId, String),
     /// Answer with `Covered` once this core's reads see all that the replica has applied by now.
     Cover(Coverage),
+    /// Ask each of these servers but the last for its primary. Answered with `WayChecked`.
+    CheckWay(Vec<Arc<Address>>),
     /// Add one to a counter.
     Count(Counter),
     /// Log the reason why a link to a server could not be opened.

@@ -1,5 +1,7 @@
 //! Inputs of the [`Forwarder`](super::Forwarder).
 
+use std::sync::Arc;
+
 use engine::command::args::Args;
 use engine::command::route::Merge;
 use engine::order::UnblockReason;
@@ -7,8 +9,8 @@ use engine::time::SteadyMillis;
 use replication::{ReplicationId, ReplicationOffset};
 
 use super::{
-    ClientId, Command, Coverage, Division, Goal, Identity, LinkId, Owners, Sender, Split, Tls,
-    Writes,
+    Address, ClientId, Command, Coverage, Division, Goal, Identity, LinkId, Owners, Sender, Split,
+    Tls, Writes,
 };
 use super::{Reach, Topic};
 
@@ -57,6 +59,8 @@ pub enum Event<'a> {
     Confirm(ClientId, u32),
     /// A full sync skips a part of the replication stream, although the primary has stayed.
     StreamSkipped,
+    /// The answer to [`Action::CheckWay`](super::Action::CheckWay): true if a server on this way has named another one than the next.
+    WayChecked(&'a [Arc<Address>], bool),
     /// File descriptors are running out, so unused links are to be closed.
     Crowded,
     /// A read has got [`LocalRead::TooEarly`](super::LocalRead::TooEarly).

@@ -13,12 +13,13 @@ use std::sync::Arc;
 use engine::resp::elements::{array_elements, bulk};
 use engine::time::SteadyMillis;
 
-use super::links::{Link, Usage};
+use super::links::{Link, Links, Usage};
 use super::receiving::{Outcome, UNUSED_KEPT};
 use super::sending::not_admitted;
+use super::shard_order::ShardOrder;
 use super::topology::Topology;
 use super::wire::{PONG, Refusal, text_of};
-use super::{Action, ClientId, Facts, Forwarder, Identity, LinkId, Node, Sender};
+use super::{Action, ClientId, Facts, Forwarder, Frame, Identity, LinkId, Node, Sender};
 use crate::slots::Slot;
 
 /// Milliseconds after which subscribers no longer wait for a silent server.
@@ -127,6 +128,7 @@ struct Audience {
     unreported: OrderedSet<Topic>,
     feeds: OrderedMap<Node, Feed>,
     gaps: OrderedMap<Node, Gap>,
+    order: ShardOrder,
     /// The subscriptions that still wait for feeds, oldest first.
     newcomers: VecDeque<Newcomer>,
     changed_at: SteadyMillis,
@@ -158,6 +160,34 @@ impl Audience {
             .filter(|(topic, _)| topic.may_depend_on(node, topology));
         topics.flat_map(|(_, clients)| clients).copied().collect()
     }
+
+    /// Follows the changes of the sharded subscriptions, and passes on the messages that wait no longer.
+    fn update_order(
+        &mut self,
+        topology: &Topology,
+        links: &Links,
+        now: SteadyMillis,
+        out: &mut Vec<Action>,
+    ) {
+        let is_sharded = |topic: &&Topic| topic.0 == TopicKind::ShardChannel;
+        for topic in self.unreported.iter().filter(is_sharded) {
+            match self.subscribers.contains_key(topic) {
+                true => self.order.add(
+                    &topic.1,
+                    topology.owner(Slot::of(&topic.1)).unwrap_or(&Node::Here),
+                ),
+                false => self.order.remove(&topic.1),
+            }
+        }
+        for (channel, messages) in self.order.release(links, now) {
+            let clients = self
+                .subscribers
+                .get(&Topic(TopicKind::ShardChannel, channel));
+            let clients = Vec::from_iter(clients.into_iter().flatten().copied());
+            let pass = |message| Action::Message(clients.clone(), Frame::Made(message));
+            out.extend(messages.into_iter().map(pass));
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -167,6 +197,15 @@ enum Feed {
     Open(LinkId),
     /// With the time of the next attempt.
     Failed(SteadyMillis),
+}
+
+impl Feed {
+    fn link(&self) -> Option<LinkId> {
+        match self {
+            Feed::Open(link) => Some(*link),
+            Feed::Opening(_) | Feed::Failed(_) => None,
+        }
+    }
 }
 
 /// Closes a subscriber that may have missed messages of `node`.
@@ -260,6 +299,22 @@ impl Forwarder {
         self.topology.other_servers().next().is_some()
     }
 
+    /// Handles the sharded channels whose slots have come to this node.
+    pub(super) fn await_former_owners(&mut self) {
+        let is_here = |channel: &[u8]| self.topology.owner(Slot::of(channel)) == Ok(&Node::Here);
+        for Audience { order, feeds, .. } in self.feeds.by_login.values_mut() {
+            let feed_of = |node: &Node| feeds.get(node)?.link();
+            order.take_over(is_here, feed_of, &mut self.links, self.now);
+        }
+    }
+
+    /// True while this node's own messages could overtake those of a slot's former owner.
+    #[inline]
+    pub fn awaits_former_owner(&self) -> bool {
+        let mut audiences = self.feeds.by_login.values();
+        audiences.any(|audience| audience.order.holds_own_messages())
+    }
+
     /// Opens and closes feeds, reports changes, and confirms those that all servers have.
     pub(super) fn update_feeds(&mut self, out: &mut Vec<Action>) {
         if !std::mem::take(&mut self.feeds.has_changed) || self.feeds.is_empty() {
@@ -337,6 +392,7 @@ impl Forwarder {
         if !audience.unreported.is_empty() {
             audience.changed_at = self.now;
         }
+        audience.update_order(&self.topology, &self.links, self.now, out);
         let is_used =
             !audience.subscribers.is_empty() || self.now.0 - audience.changed_at.0 < UNUSED_KEPT;
         let mut former = std::mem::take(&mut audience.feeds);
@@ -470,6 +526,24 @@ impl Forwarder {
         out.extend(clients.into_iter().map(|client| dismissal(client, primary)));
     }
 
+    /// Shows a frame of a feed to its [`ShardOrder`]. Returns true if that has kept the frame.
+    fn holds_for_order(&mut self, id: LinkId, frame: &[u8], words: &[&[u8]]) -> bool {
+        let link = self.links.all.get(&id);
+        let Some(Audience { order, feeds, .. }) =
+            link.and_then(|link| self.feeds.by_login.get_mut(&link.identity))
+        else {
+            return false;
+        };
+        if let [b"smessage", channel, ..] = words {
+            let feed_of = |node: &Node| feeds.get(node)?.link();
+            return order.holds((channel, frame), id, feed_of, &mut self.links, self.now);
+        }
+        if frame == PONG {
+            order.note_pong(id);
+        }
+        false
+    }
+
     /// Handles what a server sends on a feed.
     pub(super) fn take_from_feed(
         &mut self,
@@ -478,16 +552,20 @@ impl Forwarder {
         facts: &dyn Facts,
         out: &mut Vec<Action>,
     ) {
+        let frame = outcome.bytes();
+        let words: Vec<_> = array_elements(frame).into_iter().filter_map(bulk).collect();
+        if self.holds_for_order(id, frame, &words) {
+            return self.feeds.touch();
+        }
         let Some(link) = self.links.all.get_mut(&id) else {
             return;
         };
-        let (frame, audience) = (outcome.bytes(), self.feeds.by_login.get(&link.identity));
+        let audience = self.feeds.by_login.get(&link.identity);
         let subscribers = |word, stem, name: &[u8]| {
             audience?
                 .subscribers
                 .get_key_value(&Topic(TopicKind::of(word, stem)?, name.into()))
         };
-        let words: Vec<_> = array_elements(frame).into_iter().filter_map(bulk).collect();
         match words[..] {
             _ if frame == PONG => {
                 link.pings.pop_front();
@@ -523,7 +601,7 @@ impl Forwarder {
                     (Refusal::parse(frame), self.owners.view())
                     && self.topology.primary != Some(Node::Here)
                 {
-                    self.take_shortcut(primary.node(), facts);
+                    self.take_shortcut(primary.address, facts);
                     // The subscribers wait on, now for the top of the chain.
                     self.feeds
                         .confirming

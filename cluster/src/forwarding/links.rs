@@ -141,6 +141,14 @@ impl Link {
         self.pings.push_back(since);
     }
 
+    /// Like [`Link::ping`]. The time in which the link has had nothing to say does not count as silence.
+    pub(super) fn ping_now(&mut self, now: SteadyMillis) {
+        if self.pings.is_empty() {
+            self.active_at = now;
+        }
+        self.ping(now);
+    }
+
     pub(super) fn expected(&self) -> impl Iterator<Item = &Expected> {
         self.expected.iter()
     }

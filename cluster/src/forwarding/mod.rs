@@ -43,6 +43,8 @@ mod parts;
 mod publishers;
 mod receiving;
 mod sending;
+mod shard_order;
+mod shortcut;
 mod split;
 mod topology;
 mod watch;
@@ -50,7 +52,6 @@ pub mod wire;
 mod writes;
 
 use engine::time::SteadyMillis;
-use replication::ReplicationId;
 
 pub use action::{Action, Counter, Frame};
 use agenda::Agenda;
@@ -69,6 +70,7 @@ use links::{Links, Origin};
 use local_reads::Freshness;
 pub use local_reads::{Coverage, LocalRead};
 pub use sending::{Decision, SEVERAL_NODES};
+use shortcut::Shortcut;
 pub use split::{Division, Split};
 use topology::Topology;
 pub use topology::{Address, Goal, Node, Owners, Tls};
@@ -85,9 +87,9 @@ pub struct Forwarder {
     topology: Topology,
     /// Increases with each change of the topology.
     version: u64,
-    /// Set while the primary is one to which a redirection has led: the history of this replica at
-    /// that time.
-    shortcut: Option<ReplicationId>,
+    shortcut: Option<Shortcut>,
+    /// The time of the next check of the shortcut. Never while one runs.
+    way_check_at: SteadyMillis,
     clients: Clients,
     links: Links,
     agenda: Agenda,
@@ -139,6 +141,7 @@ impl Forwarder {
             Event::Track(sender) => self.track(sender),
             Event::Confirm(client, place) => self.feeds.confirm(client, place, now),
             Event::StreamSkipped => self.dismiss_stream_subscribers(out),
+            Event::WayChecked(way, has_changed) => self.take_check_of_way(way, has_changed),
             Event::Crowded => self.links.close_idle(),
             Event::ReadTooEarly(sender, facts) => self.refresh(sender, facts, out),
             Event::Covered(coverage) => self.take_coverage(coverage),
@@ -153,6 +156,7 @@ impl Forwarder {
             Event::Periodic(facts) => {
                 self.check_shortcut(facts);
                 self.check_links(SteadyMillis(self.now.0 - facts.input_lag()), out);
+                self.request_check_of_way(out);
                 self.give_up_receipts(out);
                 self.feeds.touch();
                 if cfg!(debug_assertions) {
@@ -192,6 +196,7 @@ impl Forwarder {
         }
         self.version += 1;
         self.freshness = Freshness::default();
+        self.await_former_owners();
         for client in self.clients.iter_mut() {
             client.note_new_owners();
             let has_moved =
@@ -208,31 +213,6 @@ impl Forwarder {
             if client.load() != Load::default() {
                 self.agenda.add(client.id, self.now);
             }
-        }
-    }
-
-    /// Sends all commands to the server that this replica's primary follows: the top of a chain, or
-    /// a successor.
-    fn take_shortcut(&mut self, primary: Node, facts: &dyn Facts) {
-        self.shortcut = Some(facts.position().0);
-        self.topology.primary = Some(primary);
-        self.feeds.touch();
-        self.version += 1;
-        self.freshness = Freshness::default();
-    }
-
-    /// Returns to this replica's own primary.
-    fn end_shortcut(&mut self) {
-        if self.shortcut.is_some() {
-            self.update_topology();
-            self.shortcut = None;
-        }
-    }
-
-    /// Ends the shortcut if a server within the chain has left it.
-    fn check_shortcut(&mut self, facts: &dyn Facts) {
-        if self.shortcut.is_some_and(|id| id != facts.position().0) {
-            self.end_shortcut();
         }
     }
 }

@@ -248,7 +248,7 @@ impl Forwarder {
         if let (Refusal::Elsewhere(redirection), None) = (&refusal, self.owners.view())
             && self.topology.primary != Some(Node::Here)
         {
-            self.take_shortcut(redirection.node(), facts);
+            self.take_shortcut(redirection.address.clone(), facts);
         }
         self.retry(first, Setback::Refused, refusal, out);
     }

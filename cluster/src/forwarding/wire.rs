@@ -3,6 +3,7 @@
 //! | Request | Reply | Meaning |
 //! |---|---|---|
 //! | `FORWARD OPEN user protocol db no-touch [hash ..] [PASSWORD password]` | `+run-id/2/link history [node]` | the connection is a link for such clients |
+//! | `FORWARD PRIMARY`, on any connection | `[host, port]`, or `[]` from a primary | the server that a replica follows |
 //! | `FORWARD RESUME` | `?RESUMED` | commands run again after a refusal |
 //! | `FORWARD MULTI`, `UNWATCH`, `ASKING` | none | as these commands, but they can't fail |
 //! | `FORWARD SCRIPTS [text ..]` | none | all that the sender has of the scripts which the next command names |

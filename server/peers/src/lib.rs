@@ -5,6 +5,7 @@
 //! | [`links`] | the stages of the links of a replica, a Sentinel and `plain-port` | a core, and never blocks |
 //! | [`link_login`] | the credentials of a link of `plain-port`, and their check at the other end | a core |
 //! | [`blocking`], [`login`], [`resolve`] | a blocking connection, its login, and the addresses of a name | threads that may wait |
+//! | [`chain`] | questions of `plain-port` to the replicas above this one | a worker |
 //! | [`migrate`] | the client for the target of MIGRATE | a worker |
 //! | [`named_primary`] | questions to Sentinels about the role | the main thread or a worker, and a thread for each Sentinel |
 //! | [`successor`] | the request for a failover before a shutdown | a worker |
@@ -14,6 +15,7 @@
 #![forbid(unsafe_code)]
 
 pub mod blocking;
+pub mod chain;
 mod encrypted;
 pub mod link_login;
 pub mod links;

@@ -73,6 +73,15 @@ impl Login {
     }
 }
 
+/// The options of a connection for short questions.
+pub(crate) fn brief_options() -> PeerOptions {
+    PeerOptions {
+        timeout: REPLY,
+        buffer: 16 << 10,
+        limits: ValueLimits::default(),
+    }
+}
+
 /// A connection to a Sentinel or a server, which logs in if that is required.
 pub(crate) struct Peer {
     pub(crate) link: BlockingPeer,
@@ -82,15 +91,10 @@ pub(crate) struct Peer {
 
 impl Peer {
     pub(crate) fn connect(address: &Primary, login: &Login) -> io::Result<Peer> {
-        let peer_options = PeerOptions {
-            timeout: REPLY,
-            buffer: 16 << 10,
-            limits: ValueLimits::default(),
-        };
         let (tls, host) = (&login.certificates, address.host.to_string());
         let session = tls.session_if(tls.encrypts_replication(), &host)?;
         Ok(Peer {
-            link: BlockingPeer::connect(&addresses(address)?, session, peer_options)?,
+            link: BlockingPeer::connect(&addresses(address)?, session, brief_options())?,
             auth: login.auth(),
         })
     }

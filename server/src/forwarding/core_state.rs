@@ -6,6 +6,7 @@ use super::subscribers;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
+use crate::core::process::Process;
 use crate::peers::links::{Links, Owner};
 use crate::sessions::Hold;
 use crate::tracking::delivery::pass_on_invalidation;
@@ -16,12 +17,15 @@ use cluster::forwarding::{
 };
 use cluster::view::View;
 use config::Settings;
+use config::topic::replication::Primary;
 use engine::order::UnblockReason;
 use engine::order::block::Client;
 use engine::ordered::OrderedMap;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use launch::open_files::room_for_links;
+use peers::chain;
 use peers::links::{PeerEvent, PeerId, Route};
+use peers::login::Login;
 use runtime::net::ConnId;
 use std::cell::LazyCell;
 use std::sync::Arc;
@@ -266,6 +270,7 @@ fn perform(core: &mut ServerCore, received: &[u8]) {
             Action::Cover(coverage) => context.tell_one(context.me(), move |core| {
                 step(core, |_| Event::Covered(coverage));
             }),
+            Action::CheckWay(way) => check_way(context, way),
             Action::Count(Counter::Retries) => counts.forwarding_retries += 1,
             Action::Count(Counter::Timeouts) => counts.forwarding_timeouts += 1,
             Action::Count(Counter::Uncertain) => counts.forwarding_uncertain += 1,
@@ -279,6 +284,20 @@ fn perform(core: &mut ServerCore, received: &[u8]) {
     actions.shrink_to(ACTIONS_KEPT);
     actions.append(&mut state.actions);
     state.actions = actions;
+}
+
+fn check_way(context: &mut CoreContext, way: Vec<Arc<Address>>) {
+    let login = Login::of(&context.settings, &context.process.tls.certificates);
+    let chain = Vec::from_iter(way.iter().map(|server| Primary {
+        host: server.host.as_str().into(),
+        port: server.port,
+    }));
+    let work = move |_: &Process| chain::is_broken(&chain, &login);
+    context.on_thread(work, move |core, is_broken| {
+        // Without a thread for the check, the next commands find the way anew.
+        let (state, context) = current(core);
+        state.handle(context, Event::WayChecked(&way, is_broken.unwrap_or(true)));
+    });
 }
 
 fn push_message(context: &mut CoreContext, clients: &[ClientId], frame: &[u8]) {

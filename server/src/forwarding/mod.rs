@@ -13,7 +13,7 @@ pub(crate) mod owner;
 mod parts;
 pub(crate) mod permissions;
 pub(crate) mod publishers;
-mod subscribers;
+pub(crate) mod subscribers;
 pub(crate) mod transaction;
 
 use crate::core::ServerCore;

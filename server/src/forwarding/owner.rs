@@ -133,6 +133,15 @@ fn forward(
     let link = call.connection.forwarding.link().copied();
     match (link, args.len()) {
         (None, 6..) if args.is(1, "open") => open(call, args, reply),
+        (None, 2) if args.is(1, "primary") => {
+            let primary = &call.core.context.settings.replication.replicaof;
+            reply.array(if primary.is_some() { 2 } else { 0 });
+            if let Some(primary) = primary {
+                reply.bulk(primary.host.as_bytes());
+                reply.integer(primary.port.into());
+            }
+            Ok(Answered::Now)
+        }
         (Some(_), 3..) if args.is(1, "scan") => {
             let (scan, args) = (listed(b"scan").ok_or(CommandError::SYNTAX)?, args.skip(1));
             admit_command(&mut call.core.context, call.connection, scan, &args)?;

@@ -120,6 +120,12 @@ fn may_listen(link: &Connection, Topic(kind, name): &Topic) -> bool {
     may_run(link.login.user(), link.db, &[command, name])
 }
 
+/// True while this core's subscribers wait for the last messages of a slot's former owner, which this node's own must not overtake.
+#[inline]
+pub(crate) fn awaits_former_owner(core: &mut ServerCore) -> bool {
+    core.forwarding.is_some() && current(core).0.machine.awaits_former_owner()
+}
+
 /// Handles FORWARD PING. A feed ends if its group has another primary.
 pub(super) fn ping(candidate: &mut Candidate<'_>) -> Stop {
     let needs_primary =

@@ -101,6 +101,9 @@ pub(super) fn publish_and_deliver(core: &mut ServerCore) {
 }
 
 pub(super) fn deliver_due(core: &mut ServerCore) {
+    if crate::forwarding::subscribers::awaits_former_owner(core) {
+        return;
+    }
     let mut burst = Burst::default();
     while core.pubsub.deliver_due(&mut core.context, &mut burst) {
         // A message may report writes of shards from which this core has had no mail.

@@ -50,6 +50,37 @@ class Changes(PlainTest):
         for client in blocked + readers + watchers + subscribers:
             client.close()
 
+    def test_a_short_message_does_not_overtake_a_long_one_of_the_former_owner(self) -> None:
+        cluster = self.new_servers(node_timeout=15000)
+        cluster.form([DARTER] * 3)
+        source, target, other = cluster.nodes
+        publisher, subscriber = self.connect(source), self.connect(other)
+        subscriber(f"SSUBSCRIBE {A}")
+        owner = target.ask("CLUSTER", "MYID")
+        target.ask("CLUSTER", "SETSLOT", THIRDS[0], "IMPORTING", source.ask("CLUSTER", "MYID"))
+        with frozen(other):
+            publisher(f"SPUBLISH {A} {'1' * 6_000_000}")
+            for node in target, source:
+                node.ask("CLUSTER", "SETSLOT", THIRDS[0], "NODE", owner)
+            publisher(f"SPUBLISH {A} 2")
+        self.assertEqual([subscriber.read()[2][0] for _ in range(2)], ["1", "2"])
+
+    def test_the_new_owner_does_not_overtake_the_former_one_for_its_own_subscribers(self) -> None:
+        cluster = self.new_servers(node_timeout=15000)
+        cluster.form([DARTER] * 3)
+        source, target, _ = cluster.nodes
+        publisher, subscriber = self.connect(source), self.connect(target)
+        subscriber(f"SSUBSCRIBE {A}")
+        owner = target.ask("CLUSTER", "MYID")
+        operator = self.enterContext(contextlib.closing(Client(target.port, PATIENCE)))
+        operator(f"CLUSTER SETSLOT {THIRDS[0]} IMPORTING {source.ask('CLUSTER', 'MYID')}")
+        with frozen(target):
+            publisher(f"SPUBLISH {A} {'1' * 20_000_000}")
+            source.ask("CLUSTER", "SETSLOT", THIRDS[0], "NODE", owner)
+            operator.send(f"CLUSTER SETSLOT {THIRDS[0]} NODE {owner}")
+            publisher.send(f"SPUBLISH {A} 2")
+        self.assertEqual([subscriber.read()[2][0] for _ in range(2)], ["1", "2"])
+
     def test_a_cluster(self) -> None:
         cluster = self.new_servers(node_timeout=3000)
         cluster.form([DARTER] * 3, [DARTER])
@@ -305,6 +336,19 @@ class Pair(PlainTest):
         until("the switch", lambda: self.replica.primary_port() is None)
         self.assertEqual(set(found + self.client(f"SCAN {cursor} COUNT 1000")[1]), keys)
         self.assertIsNone(blocked.read())
+
+    def test_the_end_of_a_chain_follows_a_middle_that_is_pointed_elsewhere(self) -> None:
+        last, other = self.servers.replicate(self.servers.replicate(self.replica)), self.servers.replicate()
+        client = self.connect(last)
+        client("SET n 0")
+        # The full sync would tell the replicas below.
+        other.set("repl-diskless-sync", "yes", "repl-diskless-sync-delay", 1000)
+        self.replica.ask("REPLICAOF", "127.0.0.1", other.port)
+        last.set("plain-timeout", 200)
+        until("a write that waits", lambda: str(client("INCR n")).startswith("-UNAVAILABLE"))
+        self.assertEqual(self.replica.fields("INFO")["master_link_status"], "down")
+        other.set("repl-diskless-sync-delay", 0)
+        until("a write to the new top", lambda: client("INCR n") == 1)
 
     def test_a_replica_that_lags_forwards_the_reads_of_writers(self) -> None:
         self.replica.set("plain-local-reads", "yes")

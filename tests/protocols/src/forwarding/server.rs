@@ -194,6 +194,7 @@ impl World {
                 Action::Count(Counter::Timeouts) => self.figures.count(Figure::Timeout),
                 Action::Count(Counter::Uncertain) => self.figures.count(Figure::Uncertain),
                 Action::LogFailure(_, why) => self.trace(format_args!("server {server}: {why}")),
+                Action::CheckWay(way) => self.handle(server, Event::WayChecked(&way, false)),
                 Action::Message(..)
                 | Action::Dismiss(..)
                 | Action::Invalidate(..)
