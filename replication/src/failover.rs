@@ -142,8 +142,13 @@ impl Failover {
         }
     }
 
-    /// Decides the next step. `all` is the end of the stream.
-    pub fn look(&self, primary: &Primary, all: ReplicationOffset, now: SteadyMillis) -> Step {
+    /// Decides the next step. `all` is the end of the stream, or None while this primary may lack data of other servers.
+    pub fn look(
+        &self,
+        primary: &Primary,
+        all: Option<ReplicationOffset>,
+        now: SteadyMillis,
+    ) -> Step {
         let Failover::Waits { order, is_complete } = self else {
             return Step::Stay;
         };
@@ -151,7 +156,9 @@ impl Failover {
             let target = order.target.as_ref();
             may_take_over(it) && target.is_none_or(|target| address(it) == *target)
         };
-        let has_all = |replica: &&Replica| replica.is_online() && replica.acknowledged >= Some(all);
+        let has_all = |replica: &&Replica| {
+            replica.is_online() && all.is_some() && replica.acknowledged >= all
+        };
         let mut replicas = primary.replicas().iter().filter(is_wanted);
         if let Some(replica) = replicas.find(has_all).filter(|_| *is_complete) {
             return Step::HandOver(address(replica), Cause::Synced);
@@ -259,18 +266,19 @@ mod tests {
             target: Some(target(2)),
             ..Order::default()
         });
-        assert_eq!(anybody.look(&primary, all, NOW), Step::Stay);
+        assert_eq!(anybody.look(&primary, Some(all), NOW), Step::Stay);
         primary.acknowledge(ReplicaId(2), ReplicationOffset(9), None, NOW);
         primary.acknowledge(ReplicaId(1), all, None, NOW);
         let first = Step::HandOver(target(1), Cause::Synced);
-        assert_eq!(anybody.look(&primary, all, NOW), first);
+        assert_eq!(anybody.look(&primary, Some(all), NOW), first);
+        assert_eq!(anybody.look(&primary, None, NOW), Step::Stay);
         let mut hasty = Failover::default();
         assert_eq!(hasty.begin(Order::default(), &primary), Ok(()));
-        assert_eq!(hasty.look(&primary, all, NOW), Step::Stay);
-        assert_eq!(second.look(&primary, all, LATER), Step::Stay);
+        assert_eq!(hasty.look(&primary, Some(all), NOW), Step::Stay);
+        assert_eq!(second.look(&primary, Some(all), LATER), Step::Stay);
         primary.acknowledge(ReplicaId(2), all, None, NOW);
         let step = Step::HandOver(target(2), Cause::Synced);
-        assert_eq!(second.look(&primary, all, NOW), step);
+        assert_eq!(second.look(&primary, Some(all), NOW), step);
     }
 
     #[test]
@@ -282,12 +290,12 @@ mod tests {
             is_forced: false,
         };
         let gentle = begun(order.clone());
-        assert_eq!(gentle.look(&primary, all, NOW), Step::Stay);
-        assert_eq!(gentle.look(&primary, all, LATER), Step::GiveUp);
+        assert_eq!(gentle.look(&primary, Some(all), NOW), Step::Stay);
+        assert_eq!(gentle.look(&primary, Some(all), LATER), Step::GiveUp);
         let is_forced = true;
         let forced = begun(Order { is_forced, ..order });
-        assert_eq!(forced.look(&primary, all, NOW), Step::Stay);
+        assert_eq!(forced.look(&primary, Some(all), NOW), Step::Stay);
         let step = Step::HandOver(target(1), Cause::Forced);
-        assert_eq!(forced.look(&primary, all, LATER), step);
+        assert_eq!(forced.look(&primary, Some(all), LATER), step);
     }
 }

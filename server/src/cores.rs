@@ -151,6 +151,7 @@ impl StoredData {
             None => Ended::bad_file(&settings.append_only.appenddirname, why),
         })?;
         process.replication.following.set_starting(false);
+        process.threads.wake(ShardId(0));
         if let Some(bus) = &process.cluster {
             bus.check_loaded_keys(&process.threads);
         }

@@ -85,7 +85,7 @@ pub enum Action {
         /// The reason for a refusal.
         verdict: Result<(), String>,
     },
-    /// Close the replica's connection, because the server at its other end is another node now.
+    /// Close the replica's connection or end its attempt to connect, because another node or process has the primary's address now.
     Unlink,
     /// Stop replicating and become a primary, but serve nothing yet. Answered with [`super::Event::Promoted`].
     Promote {

@@ -14,10 +14,9 @@ use crate::bus::Body;
 use crate::nodes::{DataReport, Fitness, Node, NodeKey};
 
 impl Machine {
-    /// The replicas that this primary has to hear before it serves. None if there is nothing to compare: this node has no slots, or it is
-    /// a member, and members compare their data when they connect.
+    /// The replicas that this primary has to hear before it serves. None if it has no slots, and so nothing to compare.
     pub fn census(&self) -> Option<Census> {
-        if !self.holds_data(NodeKey::ME) || self.is_bound(NodeKey::ME) {
+        if !self.holds_data(NodeKey::ME) {
             return None;
         }
         let mut census = Census::default();
@@ -29,6 +28,11 @@ impl Machine {
             census.running += usize::from(self.is_present(node) && !is_dead);
         }
         Some(census)
+    }
+
+    /// True if this node counts as a primary.
+    pub fn is_primary(&self) -> bool {
+        self.me().is_primary()
     }
 
     /// The name of this node's shard in the versions of its data.
@@ -103,14 +107,11 @@ impl Machine {
         let was_better = self.goes_first(&self.table[sender]);
         let had_served = self.table[sender].contact.service() == Service::Serving;
         self.table[sender].contact.data = report.map(|report| (report, self.now.steady));
-        // After a power cut the stream of the primary's former process may seem open, while the new one waits for this replica.
+        // After a power cut the stream of the primary's former process may seem open, or an attempt to connect may hang. Meanwhile the new
+        // process waits for this replica.
         let has_stopped_serving =
             had_served && self.table[sender].contact.service() != Service::Serving;
-        if has_stopped_serving
-            && self.me().primary() == Some(sender)
-            && self.data.is_linked
-            && !self.is_bound(sender)
-        {
+        if has_stopped_serving && self.me().primary() == Some(sender) && !self.is_bound(sender) {
             self.out.push(Action::Unlink);
         }
         // A better replica that has just started may not know of the failure. It can stand only from now on, so the time that this

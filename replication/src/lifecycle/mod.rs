@@ -13,14 +13,17 @@
 //!      └────────────────────────────────────────────────────────────────────────────────^
 //! ```
 //!
-//! Sentinels and the cluster take a yielding primary for a failed one, and only choose the replica that replaces it.
+//! Sentinels and the cluster take a yielding primary for a failed one, and only choose the replica that replaces it. If that replica has
+//! had no link since its start, it compares in turn. It fetches newer data at once, because Sentinels begin no failover during another one.
 //! This state machine has no I/O. Its caller reads [`Service`] after each input.
 //!
 //! Invariants:
-//! 1. No replica with newer data gets a copy before this server is confirmed: by a write, by an order, or by a link to a primary.
+//! 1. No replica with newer data gets a copy before this server is confirmed: by a write, by an operator, by its members, or by a link
+//!    to a primary. Only a promoted server overwrites a replica whose data it can't fetch.
 //! 2. No client is served while a replica is known to have newer data.
 //! 3. A confirmed server does not compare. So a primary never yields after it has accepted a write.
 //! 4. Each wait has a limit.
+//! 5. No link to a primary begins before the end of the load. So a replica that takes over can serve its former primary at once.
 
 mod claims;
 #[cfg(test)]
@@ -84,6 +87,9 @@ pub struct Census {
     pub running: usize,
     /// True if Sentinels may be promoting one of the replicas, which would discard the writes of this primary.
     pub may_be_promoting: bool,
+    /// True if one of the replicas runs as a primary, as after a FAILOVER that the Sentinels have missed. It reports its data only when
+    /// they have made it a replica again.
+    pub has_rival: bool,
 }
 
 /// A replica that asks for data.
@@ -97,6 +103,18 @@ pub struct Applicant {
     pub may_be_fetched: bool,
     /// False if it stops asking while this primary answers PING with an error.
     pub keeps_asking: bool,
+}
+
+impl Applicant {
+    /// A member with newer data. Only an election can pass on its data.
+    fn member(keeps_asking: bool) -> Self {
+        Applicant {
+            version: DataVersion::default(),
+            may_be_promoted: true,
+            may_be_fetched: false,
+            keeps_asking,
+        }
+    }
 }
 
 /// Work for the caller of [`Lifecycle::tick`].
@@ -125,6 +143,16 @@ enum Phase {
     Replica,
 }
 
+impl Phase {
+    /// True if the reports of replicas matter.
+    fn compares(self) -> bool {
+        matches!(
+            self,
+            Phase::Comparing | Phase::Open | Phase::Settling | Phase::Yielding
+        )
+    }
+}
+
 /// The life cycle. The default is that of a server outside of any group, which always serves.
 #[derive(Clone, Debug)]
 pub struct Lifecycle {
@@ -134,6 +162,10 @@ pub struct Lifecycle {
     version: DataVersion,
     /// True if the data comes from the AOF that this server has kept, which seldom lacks a write.
     has_own_aof: bool,
+    /// True if Sentinels or the cluster have chosen this server to replace another one.
+    is_promoted: bool,
+    /// The time at which a replica has last reported late. Sentinels may not count that one as running yet.
+    late_report_at: Option<SteadyMillis>,
     /// The start of the wait for the replicas.
     since: SteadyMillis,
     /// The time at which this primary first yielded, unless it has served since.
@@ -150,6 +182,8 @@ impl Default for Lifecycle {
             is_confirmed: true,
             version: DataVersion::default(),
             has_own_aof: false,
+            is_promoted: false,
+            late_report_at: None,
             since: SteadyMillis(0),
             yielded_at: None,
             met: OrderedSet::new(),
@@ -236,8 +270,8 @@ impl Lifecycle {
         });
     }
 
-    /// The data counts from now on: a client has written, an order or an election has made this server the primary, or the group has
-    /// other means to protect its data.
+    /// The data counts from now on: a client has written, an operator or the members have made this server the primary, or it has no
+    /// data to protect.
     pub fn confirm(&mut self) {
         (self.is_confirmed, self.claims) = (true, Claims::default());
         self.enter(match self.phase {
@@ -247,15 +281,22 @@ impl Lifecycle {
         });
     }
 
-    /// This replica has been accepted by its primary. From now on only an order or an election makes it a primary.
+    /// This replica has been accepted by its primary. From now on a promotion needs no comparison.
     pub fn linked(&mut self) {
+        assert_ne!(self.phase, Phase::Loading, "invariant 5");
         if self.phase == Phase::Replica {
             self.confirm();
         }
     }
 
+    /// This replica is told to replace its primary.
+    pub fn promoted(&mut self) {
+        self.is_promoted = true;
+    }
+
     /// The server is told to follow a primary. A fetch must not undo that.
     pub fn demoted(&mut self) {
+        self.is_promoted = false;
         if self.is_fetching() {
             self.enter(Phase::Replica);
         }
@@ -263,17 +304,11 @@ impl Lifecycle {
 
     /// This primary has acknowledged none of its writes, and these replicas are known to have acknowledged ones that it lacks.
     pub fn give_way(&mut self, replicas: Vec<ReplicaAddress>, now: SteadyMillis) {
-        self.is_confirmed = false;
+        (self.is_confirmed, self.is_promoted) = (false, false);
         self.begin_role(Role::Primary, DataVersion::default(), now);
-        let applicant = Applicant {
-            version: crate::version::adapter::of_unknown_age(true),
-            may_be_promoted: true,
-            may_be_fetched: false,
-            // They may stop asking until their parameters are changed, too.
-            keeps_asking: false,
-        };
         for replica in replicas {
-            self.admits(replica, applicant, now);
+            // It may stop asking until its parameters are changed, too.
+            self.hear(replica, Some(Applicant::member(false)), now);
         }
     }
 
@@ -289,41 +324,56 @@ impl Lifecycle {
         applicant: Applicant,
         now: SteadyMillis,
     ) -> bool {
-        match self.phase {
-            Phase::Loading | Phase::Fetching => return false,
-            Phase::Primary | Phase::Replica => return true,
-            Phase::Comparing | Phase::Open | Phase::Settling | Phase::Yielding => {}
+        if !self.phase.compares() {
+            return matches!(self.phase, Phase::Primary | Phase::Replica);
         }
-        if self.met.len() < MAX_REPLICAS {
-            self.met.insert(replica.clone());
-        }
-        if applicant.version.is_newer_than(&self.version) {
-            let lasts = if applicant.keeps_asking {
-                CLAIM
-            } else {
-                SINGLE_CLAIM
-            };
-            self.claims
-                .insert(replica, SteadyMillis(now.0 + lasts), applicant);
-            if self.phase == Phase::Open {
-                self.enter(Phase::Comparing);
-            }
-            return false;
-        }
-        self.claims.remove(&replica);
+        let is_newer = applicant.version.is_newer_than(&self.version);
+        self.hear(replica, is_newer.then_some(applicant), now);
         // Redis's Sentinels would prefer the offset of an empty copy to that of a replica which has loaded its own files.
         self.claims.is_empty() && (self.phase == Phase::Open || !self.version.is_blank())
     }
 
-    /// The work of [`Action::Settle`] is done.
-    pub fn settled(&mut self, now: SteadyMillis) {
-        if self.phase == Phase::Settling {
-            self.yielded_at.get_or_insert(now);
-            self.enter(Phase::Yielding);
+    /// Records a replica of a primary with `replicas-before-reply`. The rules of the [members](crate::members) decide whether its data
+    /// `is_newer`, and whether it gets a copy.
+    pub fn hear_member(&mut self, replica: ReplicaAddress, is_newer: bool, now: SteadyMillis) {
+        if self.phase.compares() {
+            self.hear(replica, is_newer.then(|| Applicant::member(true)), now);
         }
     }
 
-    /// Handles the passing of time. `census` is None until the Sentinels or the cluster have reported this server's replicas.
+    /// Records a replica, and its `claim` to have newer data.
+    fn hear(&mut self, replica: ReplicaAddress, claim: Option<Applicant>, now: SteadyMillis) {
+        let is_new = self.met.len() < MAX_REPLICAS && self.met.insert(replica.clone());
+        if is_new && now.0 - self.since.0 >= REUNION {
+            self.late_report_at = Some(now);
+        }
+        let Some(claim) = claim.filter(|claim| claim.may_be_fetched || !self.is_promoted) else {
+            self.claims.remove(&replica);
+            return;
+        };
+        let lasts = if claim.keeps_asking {
+            CLAIM
+        } else {
+            SINGLE_CLAIM
+        };
+        self.claims
+            .insert(replica, SteadyMillis(now.0 + lasts), claim);
+        if self.phase == Phase::Open {
+            self.enter(Phase::Comparing);
+        }
+    }
+
+    /// The work of [`Action::Settle`] is done.
+    pub fn settled(&mut self, now: SteadyMillis) -> Option<Action> {
+        if self.phase != Phase::Settling {
+            return None;
+        }
+        self.yielded_at.get_or_insert(now);
+        self.enter(Phase::Yielding);
+        self.is_promoted.then(|| self.keep_yielding(now))?
+    }
+
+    /// Handles the passing of time. `census` is None without a current report of the Sentinels or the cluster.
     pub fn tick(&mut self, census: Option<Census>, now: SteadyMillis) -> Option<Action> {
         self.claims.drop_ended(now);
         match self.phase {
@@ -349,6 +399,7 @@ impl Lifecycle {
             up,
             running,
             may_be_promoting,
+            has_rival,
         }) = census
         else {
             return waited < REUNION;
@@ -361,8 +412,10 @@ impl Lifecycle {
             (false, false) => running,
             (false, true) => 0,
         };
+        let is_census_old = self.late_report_at.is_some_and(|at| now.0 - at.0 < REUNION);
         (is_incomplete || may_be_promoting) && waited < REUNION
-            || self.met.len() < worth_waiting_for && waited < MAX_WAIT
+            || is_incomplete && is_census_old && worth_waiting_for > 0
+            || (self.met.len() < worth_waiting_for || has_rival) && waited < MAX_WAIT
     }
 
     fn keep_yielding(&mut self, now: SteadyMillis) -> Option<Action> {
@@ -395,7 +448,7 @@ impl Lifecycle {
             FETCH_DELAY
         };
         let (source, _) = newest.find(|(_, claim)| claim.may_be_fetched)?;
-        (waited > delay).then(|| source.clone())
+        (self.is_promoted || waited > delay).then(|| source.clone())
     }
 
     fn enter(&mut self, phase: Phase) {

@@ -26,7 +26,7 @@ fn census(known: usize, up: usize, running: usize) -> Option<Census> {
         known,
         up,
         running,
-        may_be_promoting: false,
+        ..Census::default()
     })
 }
 
@@ -36,8 +36,7 @@ fn tick(life: &mut Lifecycle, census: Option<Census>, now: i64) -> Option<Action
     if action != Some(Action::Settle) {
         return action;
     }
-    life.settled(SteadyMillis(now));
-    None
+    life.settled(SteadyMillis(now))
 }
 
 #[test]
@@ -68,6 +67,15 @@ fn the_wait_for_a_replica_follows_what_is_at_stake() {
             loaded,
             true,
             Some(Census {
+                has_rival: true,
+                ..Census::default()
+            }),
+            MAX_WAIT,
+        ),
+        (
+            loaded,
+            true,
+            Some(Census {
                 may_be_promoting: true,
                 ..Census::default()
             }),
@@ -88,6 +96,63 @@ fn a_primary_serves_as_soon_as_all_replicas_have_no_newer_data() {
     assert!(ask(&mut life, 1, darter(counted(1, 5)), 10));
     assert!(ask(&mut life, 2, darter(counted(1, 4)), 10));
     tick(&mut life, census(2, 2, 2), 20);
+    assert_eq!(life.service(), Service::Serving);
+}
+
+#[test]
+fn a_promoted_replica_compares_unless_it_has_had_a_link() {
+    for has_had_link in [false, true] {
+        let (mut life, now) = (Lifecycle::starting(), SteadyMillis(0));
+        life.loaded(Role::Replica, counted(1, 5), false, now);
+        if has_had_link {
+            life.linked();
+        }
+        life.changed_role(Role::Primary, counted(1, 5), now);
+        assert_eq!(life.service() == Service::Serving, has_had_link);
+        assert_eq!(ask(&mut life, 1, darter(counted(1, 6)), 0), has_had_link);
+    }
+}
+
+#[test]
+fn a_promoted_replica_fetches_at_once_and_waits_for_no_data_that_it_cannot_fetch() {
+    for may_be_fetched in [false, true] {
+        let (mut life, now) = (Lifecycle::starting(), SteadyMillis(0));
+        life.loaded(Role::Replica, counted(1, 5), false, now);
+        life.promoted();
+        life.changed_role(Role::Primary, counted(1, 5), now);
+        let newer = Applicant {
+            may_be_fetched,
+            ..darter(counted(1, 6))
+        };
+        assert_eq!(ask(&mut life, 1, newer, 0), !may_be_fetched);
+        let fetch = may_be_fetched.then(|| Action::Fetch((String::new(), 1)));
+        assert_eq!(tick(&mut life, census(1, 1, 1), 0), fetch);
+        assert_eq!(life.service() == Service::Serving, !may_be_fetched);
+    }
+}
+
+#[test]
+fn a_replica_that_returns_late_is_not_taken_for_the_one_that_is_awaited() {
+    let (mut life, blank) = (
+        restarted(DataVersion::default(), false),
+        darter(DataVersion::default()),
+    );
+    assert!(!ask(&mut life, 1, blank, 10_000));
+    tick(&mut life, census(2, 1, 1), 10_000);
+    assert_eq!(life.service(), Service::Comparing);
+    tick(&mut life, census(2, 1, 1), 10_000 + REUNION);
+    assert_eq!(life.service(), Service::Serving);
+}
+
+#[test]
+fn a_member_yields_to_a_newer_one_until_it_is_elected() {
+    let mut life = restarted(counted(1, 5), false);
+    life.hear_member((String::new(), 1), true, SteadyMillis(0));
+    tick(&mut life, census(1, 1, 1), 0);
+    assert_eq!(life.service(), Service::Yielding);
+    life.confirm();
+    life.hear_member((String::new(), 1), true, SteadyMillis(1));
+    assert_eq!(tick(&mut life, census(1, 1, 1), 1), None);
     assert_eq!(life.service(), Service::Serving);
 }
 
@@ -171,7 +236,7 @@ fn data_that_is_neither_promoted_nor_fetched_is_given_up_in_the_end() {
 
 proptest! {
     #[test]
-    fn no_order_of_inputs_breaks_an_invariant(inputs in prop::collection::vec((0..9_u8, 0..3_u16, 0..20_000_i64), 0..40)) {
+    fn no_order_of_inputs_breaks_an_invariant(inputs in prop::collection::vec((0..10_u8, 0..3_u16, 0..20_000_i64), 0..40)) {
         let (mut life, mut now) = (restarted(counted(1, 1), false), 0);
         for (kind, number, pause) in inputs {
             now += pause;
@@ -180,7 +245,7 @@ proptest! {
                 0 => life.confirm(),
                 1 => life.linked(),
                 2 => life.demoted(),
-                3 => life.settled(time),
+                3 => drop(life.settled(time)),
                 4 => life.give_way(vec![(String::new(), number)], time),
                 5 => life.changed_role([Role::Primary, Role::Replica][usize::from(number % 2)], counted(1, 1), time),
                 6 => {
@@ -188,6 +253,7 @@ proptest! {
                     let is_protected = number == 2 && !life.is_confirmed() && life.phase != Phase::Replica;
                     prop_assert!(!(ask(&mut life, number, applicant, now) && is_protected));
                 }
+                7 => life.hear_member((String::new(), number), pause % 2 == 0, time),
                 _ => drop(life.tick(census(2, number.into(), number.into()), time)),
             }
         }

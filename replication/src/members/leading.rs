@@ -14,6 +14,10 @@ use crate::offset::ReplicationOffset;
 /// Time in milliseconds after which a member that has left is removed from the list. Until then it is expected to return.
 const LEFT_FOR_GOOD: i64 = 10_000;
 
+/// The same for a member that has shut down cleanly, if the group would have no member to spare without it. This covers a reboot. Should
+/// the primary fail meanwhile, the member returns with its vote, whereas a newcomer would have to wait for that primary.
+const REBOOT: i64 = 600_000;
+
 /// Step from one term to a term that is above all that lost members may have promised.
 const LEAP: u64 = 1 << 16;
 
@@ -73,6 +77,8 @@ pub struct Leading {
     expected: OrderedMap<MemberId, Follower>,
     /// Members that have left, with the time.
     left: OrderedMap<MemberId, SteadyMillis>,
+    /// Members that have begun a clean shutdown, with the time.
+    stopped: OrderedMap<MemberId, SteadyMillis>,
     /// Lost members whose terms this primary has left behind.
     outrun: OrderedSet<MemberId>,
     /// End of the newest list in the stream. None until it was sent.
@@ -102,6 +108,7 @@ impl Leading {
             followers: OrderedMap::new(),
             expected: OrderedMap::new(),
             left: others.map(|id| (*id, now)).collect(),
+            stopped: OrderedMap::new(),
             outrun: OrderedSet::new(),
             since: None,
             address: own.map(|own| own.address.clone()).unwrap_or_default(),
@@ -375,6 +382,7 @@ impl Leading {
     /// Records that the sync of a replica begins.
     pub(super) fn expect(&mut self, id: MemberId, link: u64, address: &str) {
         if let Some(follower) = self.reconnect(id, link, address) {
+            self.stopped.remove(&id);
             self.expected.insert(id, follower);
         }
     }
@@ -390,6 +398,11 @@ impl Leading {
                 },
             );
         }
+    }
+
+    pub(super) fn expect_return(&mut self, id: MemberId, now: SteadyMillis) {
+        self.stopped.retain(|_, since| now.0 - since.0 < REBOOT);
+        self.stopped.insert(id, now);
     }
 
     /// Records that a connection is closed. Its replica may already have another one.
@@ -553,10 +566,13 @@ impl Leading {
         let is_short = wanted.len() < roster.copies;
         // A newcomer may be the replacement. With both in the list, the group survives no failure.
         let has_newcomer = wanted.iter().any(|id| !roster.has_active(*id));
+        let has_spare = wanted.len() > roster.copies;
         let returns = |id: &&MemberId| {
-            let left = self.left.get(id);
+            let stopped = self.stopped.get(id).filter(|_| !has_spare);
+            let left = self.left.get(id).map(|left| left.0 + LEFT_FOR_GOOD);
+            let due = left.max(stopped.map(|stopped| stopped.0 + REBOOT));
             let is_late = !self.expected.contains_key(id)
-                && left.is_none_or(|left| has_newcomer || now.0 - left.0 >= LEFT_FOR_GOOD);
+                && due.is_none_or(|due| has_newcomer || now.0 >= due);
             roster.has_active(**id) && !self.is_lost(roster, **id) && (is_short || !is_late)
         };
         wanted.extend(roster.members.keys().filter(returns).copied());

@@ -148,6 +148,11 @@ impl Membership {
         self.bond().map(|it| (it, self.counted)) == origin.map(|it| (&it.roster, it.counted))
     }
 
+    /// True if this member knows the age of its data, so that elections protect newer data.
+    pub fn knows_origin(&self) -> bool {
+        self.bond().is_some()
+    }
+
     /// Number of this member.
     pub fn me(&self) -> MemberId {
         self.me
@@ -468,6 +473,13 @@ impl Membership {
     pub fn arrive(&mut self, id: MemberId, link: u64, promised: Term, address: &str) {
         if let Some(leading) = &mut self.leading {
             leading.arrive(id, link, promised, wire::address(address));
+        }
+    }
+
+    /// Records that a member has begun a clean shutdown.
+    pub fn expect_return(&mut self, id: MemberId, now: SteadyMillis) {
+        if let Some(leading) = &mut self.leading {
+            leading.expect_return(id, now);
         }
     }
 

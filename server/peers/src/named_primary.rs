@@ -93,8 +93,7 @@ impl Inquiry {
         let until_answer = Census {
             known: usize::MAX,
             up: usize::MAX,
-            running: 0,
-            may_be_promoting: false,
+            ..Census::default()
         };
         let named = self.named.as_ref().map(|named| named.census);
         named.or(self.has_child.then_some(until_answer))
@@ -200,9 +199,14 @@ fn ask_all(Sentinels { group, login }: &Sentinels) -> Result<Named, String> {
         }
     }
     let has_majority = named.len() * 2 > group.sentinels.len();
-    let newest = named
-        .into_iter()
-        .max_by_key(|named: &Named| (named.epoch, named.is_failing, named.census.up));
+    let newest = named.into_iter().max_by_key(|named: &Named| {
+        (
+            named.epoch,
+            named.is_failing,
+            named.census.has_rival,
+            named.census.up,
+        )
+    });
     Ok(Named {
         has_majority,
         ..newest.ok_or(why)?
@@ -253,16 +257,25 @@ fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
     let is_failing =
         has_flag(&described, b"s_down") || has_flag(&described, b"failover_in_progress");
     let up = replicas.iter().filter(|one| !has_flag(one, b"s_down"));
+    let running = up.clone().filter(|one| !has_flag(one, b"disconnected"));
+    let primary = Primary { host, port };
+    // The primary itself is listed during its promotion, or under a second address.
+    let is_rival = |one: &Value| {
+        one.field(b"role-reported").and_then(Value::text) == Some(b"master")
+            && address_of(one).as_ref() != Some(&primary)
+            && one.field(b"runid") != described.field(b"runid")
+    };
     Ok(Named {
         epoch,
         is_failing,
-        primary: Primary { host, port },
         census: Census {
             known: replicas.len(),
             up: up.clone().count(),
-            running: up.filter(|one| !has_flag(one, b"disconnected")).count(),
+            running: running.clone().count(),
             may_be_promoting: is_failing,
+            has_rival: running.clone().any(is_rival),
         },
+        primary: primary.clone(),
         listed: replicas.iter().filter_map(address_of).collect(),
         has_majority: false,
     })

@@ -10,7 +10,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::pubsub::changes::{Cause, commit_changes};
 use crate::pubsub::{Kind, Ports, Scope};
-use crate::replication::replica::link::{kill_link, take_verdict};
+use crate::replication::replica::link::{connect_anew, take_verdict};
 use crate::sessions::Hold;
 use bus::exchange::{Duty, ToBus, ToCore};
 use bus::settings::endpoint_kind;
@@ -268,7 +268,7 @@ fn take_bus_messages(core: &mut ServerCore) {
             ToCore::Verdict(attempt, verdict) => take_verdict(core, attempt, verdict),
             ToCore::Transfer(name, task) => begin_task(core, name, task),
             ToCore::Obeyed => end_order_pause(core),
-            ToCore::Unlink => _ = kill_link(core),
+            ToCore::Unlink => connect_anew(core),
             ToCore::Duty(duty) => node(&mut core.cluster).take_duty(&mut core.context, duty),
         }
     }

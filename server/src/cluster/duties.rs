@@ -5,7 +5,7 @@ use super::slot_keys::find_used_slots;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
-use crate::replication::lifecycle::{role_ordered, role_with};
+use crate::replication::lifecycle::{role_chosen, role_with};
 use crate::replication::members::on_primary::leave_members;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::role::{Requester, change_role_then};
@@ -22,7 +22,7 @@ impl CoreCluster {
     pub(super) fn run_duties(&mut self, context: &mut CoreContext) {
         // The data on disk is loaded in the role that the node had at its start.
         if self.is_starting {
-            self.is_starting = context.process.replication.following.is_starting();
+            self.is_starting = context.process.replication.is_starting();
         }
         while self.may_begin_duty()
             && let Some(duty) = self.duties.pop_front()
@@ -108,7 +108,7 @@ impl CoreCluster {
         wanted: Option<Primary>,
         result: ToBus,
     ) {
-        role_ordered(context, role_with(wanted.as_ref()));
+        role_chosen(context, role_with(wanted.as_ref()));
         if context.settings.replication.replicaof == wanted {
             return self.end_duty(context, Some(result));
         }

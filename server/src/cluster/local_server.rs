@@ -34,7 +34,8 @@ impl LocalServer for Process {
         self.replication.history().join(machine.group_mark());
         if !machine.is_loading_files() {
             let (census, mut life) = (machine.census(), self.replication.life.lock());
-            (life.census, life.needs_no_comparison) = (census, census.is_none());
+            life.needs_no_comparison = census.is_none() && machine.is_primary();
+            life.census = census;
         }
     }
 

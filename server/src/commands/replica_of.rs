@@ -1,7 +1,8 @@
 //! REPLICAOF and SLAVEOF: make this server a replica or a primary.
 
+use super::config::rewrite::is_part_of_role_change;
 use crate::commands::call::{Answered, Call, Done, Handler};
-use crate::replication::lifecycle::{role_ordered, role_with};
+use crate::replication::lifecycle::{role_chosen, role_ordered, role_with};
 use crate::replication::replica::role::{FAILING_OVER, Requester, change_role};
 use config::topic::replication::Primary;
 use config::value::Text;
@@ -91,7 +92,11 @@ fn replica_of(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> 
         client: Some(call.connection.id),
         text: call.connection.identity().logged(),
     };
-    role_ordered(&mut call.core.context, role_with(wanted.as_ref()));
+    let role = role_with(wanted.as_ref());
+    match is_part_of_role_change(call.connection) {
+        true => role_chosen(&mut call.core.context, role),
+        false => role_ordered(&mut call.core.context, role),
+    }
     change_role(&mut call.core.context, wanted, from, call.waiting);
     Ok(Answered::Later)
 }

@@ -15,9 +15,7 @@ pub(super) fn vitals(process: &Process, settings: &Settings) -> Vitals {
     let (following, aof) = (&process.replication.following, &process.storage.append_only);
     let (core, at) = process.turns.oldest();
     let service = process.replication.life.service();
-    let is_loading = following.is_starting()
-        || process.storage.loading.keeps_clients()
-        || service == Service::Loading;
+    let is_loading = process.replication.is_starting() || process.storage.loading.keeps_clients();
     let refusals = [
         cannot_save(process, settings).then_some(CANNOT_SAVE),
         aof.has_failed_write().then(|| aof.refusal()).flatten(),

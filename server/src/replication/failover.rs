@@ -22,7 +22,7 @@ use engine::command::error::CommandError;
 use engine::order::ShardId;
 use replication::Failover;
 use replication::failover::{Cause, Order, Refusal, Step, Target};
-use replication::lifecycle::Role;
+use replication::lifecycle::{Role, Service};
 use runtime::waiting::Waiting;
 
 const NONE: CommandError = CommandError::new("ERR No failover in progress.");
@@ -98,7 +98,8 @@ pub(crate) fn check_failover(core: &mut ServerCore) {
     }
     let heard_until = super::primary::heartbeat::replicas_heard_until(&core.context);
     let primary = state.primary();
-    let all = state.history().offset();
+    // Its successor would not go on with the comparison.
+    let all = (state.life.service() == Service::Serving).then(|| state.history().offset());
     let step = failover.look(&primary, all, heard_until);
     drop((primary, failover));
     match step {

@@ -25,6 +25,7 @@ pub(crate) const MODULE: Module = Module {
     background: |core| core.replication.check_full_sync(&mut core.context),
     periodic: primary::heartbeat::run_replica_tasks,
     after_clients: |core| {
+        lifecycle::begin_if_loaded(core);
         replica::link::follow_primary(core);
         replica::drain_old_primary::finish_takeovers(core);
     },

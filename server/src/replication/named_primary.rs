@@ -35,8 +35,7 @@ fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
             .replicaof
             .clone()
             .filter(|_| !is_fetching);
-        let is_overruled =
-            replication.guard.lock().is_ordered || replication.failover().is_under_way();
+        let is_overruled = replication.guard.lock().is_ordered;
         if let Some(answer) = answer.filter(|_| !is_overruled) {
             take_answer(&mut core.context, &mut inquiry, answer);
         }
@@ -46,19 +45,23 @@ fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
         if !is_overruled && (inquiry.is_early() || is_undecided) {
             ask_again(&mut core.context, inquiry);
         } else {
-            record_answer(&core.context, Census::default(), false);
+            record_answer(&core.context, None, false);
         }
     });
 }
 
-fn record_answer(context: &CoreContext, census: Census, is_primary_failing: bool) {
+fn record_answer(context: &CoreContext, census: Option<Census>, is_primary_failing: bool) {
     let replication = &context.process.replication;
     replication.guard.lock().is_primary_failing = is_primary_failing;
-    replication.life.lock().census = Some(census);
+    replication.life.lock().census = census;
 }
 
 fn take_answer(context: &mut CoreContext, inquiry: &mut Inquiry, answer: Answer) {
-    record_answer(context, answer.named.census, answer.named.is_failing);
+    record_answer(context, Some(answer.named.census), answer.named.is_failing);
+    // FAILOVER sets the role, unless it is aborted.
+    if context.process.replication.failover().is_under_way() {
+        return;
+    }
     // A replica that has had a link is promoted by the Sentinels, or not at all.
     let may_lead = !context
         .process

@@ -6,7 +6,10 @@ use config::topic::replication::Primary as Address;
 use data::ordered::ColdSort;
 use peers::login::Login;
 use peers::successor::{Role, Search};
+use replication::replica::LinkState;
+use runtime::clock::Instant;
 use std::cmp::Reverse;
+use std::time::Duration;
 
 /// Runs the search: see [`Search::run`].
 pub(crate) fn find_successor(
@@ -27,6 +30,22 @@ pub(crate) fn find_successor(
         is_awaited,
     };
     search.run()
+}
+
+/// Blocks a former primary with `replicas-before-reply` for a moment, until it has a link on which it can announce its stop.
+pub(crate) fn await_link_as_member(process: &Process) {
+    let (replication, end) = (
+        &process.replication,
+        Instant::now() + Duration::from_secs(1),
+    );
+    let is_member = replication.members.lock().membership.is_some();
+    let is_linked = || {
+        let report = replication.following.report();
+        report.is_some_and(|report| report.state == LinkState::Connected)
+    };
+    while is_member && !is_linked() && Instant::now() < end {
+        runtime::thread::sleep(Duration::from_millis(10));
+    }
 }
 
 fn online_replicas(process: &Process) -> Vec<Address> {

@@ -1,7 +1,6 @@
 """Drawn outages of a whole shard or group. When all its nodes are back, each must have the newest data that any had kept."""
 
 import abc
-import collections
 import contextlib
 import enum
 import os
@@ -11,15 +10,13 @@ import signal
 import time
 
 from cluster_nodes import DARTER, PATIENCE, TARGET, until
-from common import PlainTest, await_figure
+from common import Client, PlainTest, await_figure
 from plain_nodes import PlainNode, Servers, ask_sentinel
 from resp_link import Link, tag_of
 
 RUNS, FIRST_SEED = int(os.environ.get("RESTART_RUNS", 1)), int(os.environ.get("SEED", 1))
 OUTAGES = 3
 NODE_TIMEOUT = 2000
-# Time within which the others hear of a node that has started.
-GREETING_SECONDS = 1
 TAG = tag_of(0)
 
 
@@ -44,8 +41,6 @@ class Run(contextlib.ExitStack, abc.ABC):
         # For each node, the version that its files or its memory have at least.
         self.kept: dict[PlainNode, int] = {}
         self.stopped: list[PlainNode] = []
-        # The time of each node's last start.
-        self.starts: dict[PlainNode, float] = collections.defaultdict(float)
 
     @abc.abstractmethod
     def form(self, *options: str) -> list[PlainNode]:
@@ -147,18 +142,16 @@ class Run(contextlib.ExitStack, abc.ABC):
             time.sleep(pause)
             self.note(f"after {pause} s start", node := self.stopped.pop())
             node.start()
-            self.starts[node] = time.monotonic()
 
     def check(self) -> None:
-        former, self.primary = self.primary, self.settled_primary()
-        if self.primary is not former:
-            # An election does not wait for a replica of which nobody has heard yet, and that one does not undo it.
-            deadline = max(self.starts[former], self.starts[self.primary]) - GREETING_SECONDS
-            self.kept = {node: version for node, version in self.kept.items() if node in (former, self.primary) or self.starts[node] < deadline}
+        kept = max(self.kept.values(), default=0)
+        # A node that returns after a promotion may cause another one.
+        until(f"all nodes to have version {kept}", lambda: all(version_of(node) >= kept for node in self.storage))
+        self.primary = self.settled_primary()
         self.note("the primary is", self.primary)
         digest = ("DEBUG", "DIGEST")
         until("equal data", lambda: len({node.ask(*digest) for node in self.storage}) == 1)
-        self.version, kept = int(self.primary.ask("GET", TAG) or 0), max(self.kept.values(), default=0)
+        self.version = int(self.primary.ask("GET", TAG) or 0)
         assert self.version >= kept, f"the primary has version {self.version}, although a node had kept {kept}"
 
 
@@ -193,6 +186,13 @@ class GroupRun(Run):
         primary = self.servers.agreed_primary()
         until("the replicas", lambda: all(map(self.servers.is_online, self.servers.nodes)))
         return primary
+
+
+def version_of(node: PlainNode) -> int:
+    """The version in a node's own memory, or -1 while it serves no reads."""
+    with contextlib.closing(Client(node.port, PATIENCE)) as client:
+        reply = client("READONLY", f"GET {TAG}") or "0"
+    return int(reply) if reply.isdigit() else -1
 
 
 def await_rewrite(node: PlainNode) -> None:

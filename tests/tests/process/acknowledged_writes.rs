@@ -211,6 +211,27 @@ fn a_primary_that_restarts_empty_does_not_empty_its_replicas() {
 
 #[test]
 #[ignore = "starts processes"]
+fn a_replica_that_reboots_keeps_its_vote_for_the_successor_of_a_dead_primary() {
+    let Members {
+        primary,
+        mut replicas,
+    } = Members::start(2, &[]);
+    order(&primary, "SET a 1");
+    replicas[1].0.terminate();
+    // A member that is killed would be removed after 10 s.
+    sleep(Duration::from_secs(12));
+    order(&primary, "SET a 2");
+    primary.kill();
+    replicas[1].0.restart();
+    let (successor, returned) = (&replicas[0].0, &replicas[1].0);
+    order(successor, "REPLICAOF NO ONE");
+    follow(returned, successor);
+    until_counted(successor, 1);
+    assert_eq!(say(successor, "INCR a"), Reply::Integer(3));
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn the_parameter_can_be_changed_while_the_servers_run() {
     let Members { primary, replicas } = Members::start(1, &[]);
     let (replica, cable) = &replicas[0];

@@ -692,6 +692,52 @@ fn a_sentinel_follows_the_failover_of_a_client() {
     pair.until_replica_takes_over();
 }
 
+#[test]
+#[ignore = "starts processes"]
+fn a_sentinel_follows_a_failover_to_a_new_replica_with_priority_0() {
+    let mut pair = Pair::start("unlisted", Watcher::Darter, &[]);
+    let patient = format!("SENTINEL SET {NAME} down-after-milliseconds 600000");
+    assert!(say(&pair.sentinel, &patient).is_ok());
+    pair.sentinel.freeze();
+    pair.replica = Server::with_options(2, &["--replica-priority", "0"]);
+    follow(&mut connect(pair.replica.address()), pair.cable.address());
+    assert!(say(&pair.primary, "FAILOVER").is_ok());
+    until("the replica takes over", || role(&pair.replica) == "master");
+    pair.sentinel.thaw();
+    pair.until_replica_takes_over();
+}
+
+/// The full sync of a few keys takes less time than one period of a server's regular work.
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_takes_over_right_after_its_start() {
+    let mut pair = Pair::start("young", Watcher::Darter, &[]);
+    pair.replica.kill();
+    pair.replica.restart();
+    let mut client = connect(pair.replica.address());
+    until_linked(&mut client);
+    assert!(say(&pair.primary, "FAILOVER").is_ok());
+    pair.until_replica_takes_over();
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_that_is_promoted_without_a_link_fetches_the_newer_data_of_its_primary() {
+    let mut pair = Pair::start("unlinked", Watcher::Darter, &[]);
+    let _ = connect(pair.replica.address()).ask("SHUTDOWN SAVE");
+    assert!(say(&pair.primary, "SET b 2").is_ok());
+    let _ = connect(pair.primary.address()).ask("SHUTDOWN SAVE");
+    pair.replica.restart();
+    let impatient = format!("SENTINEL SET {NAME} failover-timeout 1000");
+    assert!(say(&pair.sentinel, &impatient).is_ok());
+    pair.until_replica_takes_over();
+    pair.primary.restart();
+    until("the replica has the newer data", || {
+        let reply = connect(pair.replica.address()).ask("GET b");
+        reply.is_ok_and(|reply| reply.number() == Some(2))
+    });
+}
+
 fn assert_restarted_replica_keeps_a_write(pair: &mut Pair) {
     let mut client = connect(pair.primary.address());
     assert!(ask(&mut client, "SET b 2").is_ok());

@@ -37,16 +37,17 @@ pub(super) const REWRITE: Command = Command {
 };
 
 pub(super) fn rewrite(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    // No operator has asked to overwrite the file then.
     if is_part_of_role_change(call.connection) {
         return write_on_core_0(call, save_role);
     }
     rewrite_file(call, false)
 }
 
-/// True if a Sentinel sends this command to make a new role last. No operator has asked to overwrite the file then.
+/// True if a Sentinel sends this command as a part of a change of role.
 ///
 /// Sentinels give their connections a name. As an ACL can deny that, their transaction is recognized, too.
-fn is_part_of_role_change(client: &Connection) -> bool {
+pub(in crate::commands) fn is_part_of_role_change(client: &Connection) -> bool {
     let name = client.options.name();
     let is_queued_at = |place: usize, name: &str| {
         let command = client.transaction.running_command(place);

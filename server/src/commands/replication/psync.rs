@@ -20,7 +20,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::keyspace::sizes::SizedType;
 use engine::packed::listpack::Backlens;
 use engine::resp::reply::ReplyWriter;
-use replication::lifecycle::Role;
+use replication::lifecycle::{Role, Service};
 use replication::primary::needs::REDIS_8_8;
 use replication::primary::{Product, ResyncRequest};
 use replication::{ReplicationId, ReplicationOffset};
@@ -246,7 +246,9 @@ fn begin(
     if connection.is_replica() {
         return Ok(Answered::Nothing);
     }
-    if core.context.process.replication.failover().is_under_way() {
+    // The FAILOVER of a restarted primary waits for the reports of all replicas.
+    let replication = &core.context.process.replication;
+    if replication.life.service() == Service::Serving && replication.failover().is_under_way() {
         return Err(CommandError::new(
             "NOMASTERLINK Can't SYNC while failing over",
         ));

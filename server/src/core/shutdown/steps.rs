@@ -11,8 +11,8 @@ use crate::core::process::Process;
 use crate::forwarding::owner::await_end_of_links;
 use crate::log::shipping::complete_log;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
-use crate::replication::replica::link::{pause_stream, resume_stream};
-use crate::replication::successor::{find_successor, is_replica};
+use crate::replication::replica::link::{announce_stop, pause_stream, resume_stream};
+use crate::replication::successor::{await_link_as_member, find_successor, is_replica};
 use crate::sessions::pause::Reason;
 use crate::snapshot::save::{begin_save, claim_snapshot};
 use config::topic::general::SaveOnSignal;
@@ -61,7 +61,10 @@ fn fail_over(core: &mut ServerCore, attempt: Attempt) {
     let settings = context.settings.clone();
     let work = move |process: &Process| {
         let is_awaited = || process.shutdown.state() == state;
-        find_successor(process, &settings, &is_awaited).map(|()| await_end_of_links(process))
+        find_successor(process, &settings, &is_awaited).map(|()| {
+            await_end_of_links(process);
+            await_link_as_member(process);
+        })
     };
     context.on_thread(work, move |core, result| {
         let why = match result {
@@ -85,6 +88,7 @@ pub(super) fn end_failover(core: &mut ServerCore, attempt: Attempt, why: &str) {
 /// Pauses writes, so that the replicas can catch up.
 fn await_replicas(core: &mut ServerCore, attempt: Attempt) {
     tracing::warn!("User requested shutdown...");
+    announce_stop(core);
     let context = &mut core.context;
     if !has_to_wait_for_replicas(context, attempt.options) {
         return end_wait_for_replicas(core, attempt);

@@ -87,17 +87,27 @@ pub(super) fn role_changed(context: &mut CoreContext) {
     change(context, |life| life.changed_role(role, version, now));
 }
 
-/// Records that a client, a Sentinel, the cluster or FAILOVER sets the role. The data of a server that is told to be the primary
-/// counts, whatever its replicas have.
-pub(crate) fn role_ordered(context: &mut CoreContext, role: Role) {
-    let replication = &context.process.replication;
-    let mut guard = replication.guard.lock();
+/// Records that a Sentinel, the cluster or an operator sets the role. A replica that has had no link since its start then compares like
+/// any restarted primary: those who promote it may not have heard yet from other servers that have just returned.
+pub(crate) fn role_chosen(context: &mut CoreContext, role: Role) {
+    let mut guard = context.process.replication.guard.lock();
     (guard.is_ordered, guard.is_primary_failing) = (true, false);
     drop(guard);
-    if role == Role::Replica {
-        return demoted(context);
+    match role {
+        Role::Primary => named(context),
+        Role::Replica => return demoted(context),
     }
-    named(context);
+    if context.process.replication.following.is_replica() {
+        change(context, Lifecycle::promoted);
+    }
+}
+
+/// Records that an operator sets the role. The data of a server that is told to be the primary counts, whatever its replicas have.
+pub(crate) fn role_ordered(context: &mut CoreContext, role: Role) {
+    role_chosen(context, role);
+    if role == Role::Replica {
+        return;
+    }
     let replication = &context.process.replication;
     // The order has to outlast the next restart, even if no client writes before it.
     if !replication.following.is_replica() && !replication.life.lock().cycle().is_confirmed() {
@@ -131,6 +141,17 @@ pub(super) fn linked(context: &mut CoreContext) {
     change(context, Lifecycle::linked);
 }
 
+/// Records a replica of this member, which `is_newer` by the rules of the members.
+pub(super) fn hear_member(context: &mut CoreContext, replica: ReplicaAddress, is_newer: bool) {
+    let now = context.steady;
+    change(context, |life| life.hear_member(replica, is_newer, now));
+}
+
+/// The members have elected this primary, so it has all acknowledged writes.
+pub(super) fn elected(context: &mut CoreContext) {
+    change(context, Lifecycle::confirm);
+}
+
 /// Makes this primary yield to former members that are known to have newer data. It was never elected, so it has acknowledged none of
 /// its own writes.
 pub(super) fn give_way(context: &mut CoreContext, replicas: Vec<ReplicaAddress>) {
@@ -145,7 +166,7 @@ pub(super) fn give_way(context: &mut CoreContext, replicas: Vec<ReplicaAddress>)
     }
 }
 
-/// Decides whether a replica gets data now.
+/// Decides whether a replica gets data now. A primary that `is_member` accepts no data from a replica that is no member.
 ///
 /// # Errors
 /// It has to ask again.
@@ -153,6 +174,7 @@ pub(super) fn admit(
     context: &mut CoreContext,
     replica: &Introduction,
     request: Option<ResyncRequest>,
+    is_member: bool,
 ) -> Result<(), CommandError> {
     let replication = &context.process.replication;
     let mut history = replication.history();
@@ -166,7 +188,7 @@ pub(super) fn admit(
     let applicant = Applicant {
         version,
         may_be_promoted: replica.offer.is_none_or(|offer| offer.may_be_promoted),
-        may_be_fetched: replica.offer.is_some(),
+        may_be_fetched: replica.offer.is_some() && !is_member,
         keeps_asking: is_in_cluster || replica.product == Product::Darter,
     };
     // No failover could promote a backup, or a server outside of the cluster.
@@ -197,15 +219,24 @@ pub(crate) fn may_fetch(context: &CoreContext, asker: &Introduction) -> bool {
         .is_some_and(|(own, offer)| own.is_newer_than(&offer.version))
 }
 
+/// Notices the end of the load, in each tick.
+#[inline]
+pub(super) fn begin_if_loaded(core: &mut ServerCore) {
+    let replication = &core.context.process.replication;
+    if replication.life.service() == Service::Loading
+        && core.context.me() == ShardId(0)
+        && !replication.following.is_starting()
+        && !std::mem::replace(&mut core.replication.life.has_begun, true)
+    {
+        begin(&mut core.context);
+    }
+}
+
 /// Does the periodic work, on core 0.
 pub(super) fn run_tasks(core: &mut ServerCore) {
-    let process = core.context.process.clone();
-    let replication = &process.replication;
-    if replication.following.is_starting() || replication.history().version().is_none() {
+    let replication = &core.context.process.replication;
+    if replication.is_starting() || replication.history().version().is_none() {
         return;
-    }
-    if !std::mem::replace(&mut core.replication.life.has_begun, true) {
-        return begin(&mut core.context);
     }
     tick(core);
     versions::run_tasks(core);
@@ -219,12 +250,7 @@ fn begin(context: &mut CoreContext) {
             let replication = &process.replication;
             let (role, version) = role_and_version(&core.context);
             let has_own_aof = replication.life.lock().has_own_aof;
-            // Members compare their data when they connect.
-            let is_member = replication.members.knows_origin();
             change(&mut core.context, |life| {
-                if is_member {
-                    life.confirm();
-                }
                 life.loaded(role, version, has_own_aof, now);
             });
             core.replication.announce_version(&mut core.context);
@@ -247,14 +273,23 @@ fn tick(core: &mut ServerCore) {
         return change(context, Lifecycle::confirm);
     }
     match change(context, |life| life.tick(census, now)) {
-        Some(Action::Settle) => settle(context),
-        Some(Action::Fetch((host, port))) => {
+        Some(action) => carry_out(core, action),
+        None if is_fetching => end_fetch_if_due(core),
+        None => {}
+    }
+}
+
+fn carry_out(core: &mut ServerCore, action: Action) {
+    let (now, context) = (core.context.steady, &mut core.context);
+    match action {
+        Action::Settle => settle(context),
+        Action::Fetch((host, port)) => {
             let host = host.as_str().into();
             let source = Primary { host, port };
             let peer = shown(&source);
             tracing::warn!(
                 peer,
-                "The replica {peer} has not taken over, so this primary fetches its newer data"
+                "This primary fetches the newer data of its replica {peer}"
             );
             core.replication.life.fetching_since = Some(now);
             change_role(
@@ -264,11 +299,9 @@ fn tick(core: &mut ServerCore) {
                 Waiting::NoReply,
             );
         }
-        Some(Action::GiveUp) => tracing::warn!(
+        Action::GiveUp => tracing::warn!(
             "No replica has taken over: this primary serves its older data, and the newer writes are lost"
         ),
-        None if is_fetching => end_fetch_if_due(core),
-        None => {}
     }
 }
 
@@ -276,12 +309,15 @@ fn settle(context: &mut CoreContext) {
     context.lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
         complete_log(&mut core.context, move |core| {
             let (now, context) = (core.context.steady, &mut core.context);
-            change(context, |life| life.settled(now));
+            let action = change(context, |life| life.settled(now));
             if context.process.replication.life.service() == Service::Yielding {
                 // Sentinels promote the replicas that a yielding primary lists, so only those with newer data may remain.
                 dismiss_replicas(context);
             }
             context.unlock_everything(locks, |_| None, |_| ());
+            if let Some(action) = action {
+                carry_out(core, action);
+            }
         });
     });
 }

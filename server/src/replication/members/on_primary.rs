@@ -11,7 +11,7 @@ use crate::sessions::Connection;
 use engine::command::error::CommandError;
 use engine::order::{LogPosition, ShardId};
 use engine::time::SteadyMillis;
-use replication::lifecycle::{Claims, REUNION};
+use replication::lifecycle::{Claims, REUNION, ReplicaAddress, Service};
 use replication::members::reign::Fate;
 use replication::members::{Hello, Membership, Notice, Refusal, Shortage, Welcome};
 use replication::primary::{LogStatus, ResyncRequest};
@@ -40,6 +40,9 @@ impl CoreReplication {
         state.has_unnoted_term |= term != membership.roster().map(|it| it.term);
         if was_candidate && !membership.awaits_election() {
             tracing::info!("Elected by the members of the group: writes can be acknowledged");
+            if membership.knows_origin() {
+                lifecycle::elected(context);
+            }
             state.ahead = Claims::default();
         }
         if needs_votes {
@@ -186,15 +189,17 @@ pub(crate) fn greet_member(
     if let Some(id) = &*context.process.replication.following.node_id.lock() {
         hello.primary = String::from_utf8_lossy(id).into_owned();
     }
-    let mut state = context.process.replication.members.lock();
+    let process = context.process.clone();
+    let mut state = process.replication.members.lock();
     let membership = state.membership.as_mut();
     let greeted = membership.map_or(Ok(None), |it| it.greet(&hello, context.steady));
     let welcome = greeted.map_err(|refusal| {
-        if refusal == Refusal::OlderData {
-            state.note_ahead(
-                connection.replication.introduction().address(),
-                context.steady,
-            );
+        let address = connection.replication.introduction().address();
+        match refusal {
+            Refusal::OlderData => note_ahead(context, &mut state, address),
+            Refusal::OtherGroup | Refusal::Outdated => {
+                lifecycle::hear_member(context, address, false)
+            }
         }
         CommandError::with(format!("NOTMEMBER {refusal}"))
     })?;
@@ -206,6 +211,11 @@ pub(crate) fn greet_member(
         has_arrived: false,
     });
     Ok(welcome)
+}
+
+fn note_ahead(context: &mut CoreContext, state: &mut State, member: ReplicaAddress) {
+    state.note_ahead(member.clone(), context.steady);
+    lifecycle::hear_member(context, member, true);
 }
 
 /// Like [`CoreReplication::admit_replica`]. The request of a member is also its vote.
@@ -232,16 +242,28 @@ pub(crate) fn admit_member(
         });
         let welcome = greeted.welcome.as_ref();
         if welcome.is_some_and(|it| !membership.accepted(&greeted.hello, it, is_included)) {
-            state.note_ahead(address, context.steady);
+            note_ahead(context, &mut state, address);
             return Err(OLDER_DATA);
         }
         request_member_tasks(context);
     }
     // A replica whose `replicas-before-reply` was set to 0 no longer protects its newer data.
     if state.ahead.remove(&address) && connection.greeted().is_none() && state.counted().is_none() {
-        lifecycle::give_way(context, vec![address]);
+        lifecycle::give_way(context, vec![address.clone()]);
     }
-    lifecycle::admit(context, connection.replication.introduction(), request)?;
+    let is_bound = state
+        .membership
+        .as_ref()
+        .is_some_and(Membership::knows_origin);
+    match is_bound && connection.greeted().is_some() {
+        true => lifecycle::hear_member(context, address, false),
+        false => lifecycle::admit(
+            context,
+            connection.replication.introduction(),
+            request,
+            is_bound,
+        )?,
+    }
     core.replication
         .probes
         .admit(context, &mut core.peers, connection, request)?;
@@ -313,6 +335,14 @@ pub(in crate::replication) fn member_acknowledges(
     }
 }
 
+/// Records that a replica has begun a clean shutdown.
+pub(crate) fn member_stops(context: &CoreContext, connection: &Connection) {
+    let mut state = context.process.replication.members.lock();
+    if let Some((greeted, membership)) = connection.greeted().zip(state.membership.as_mut()) {
+        membership.expect_return(greeted.member(), context.steady);
+    }
+}
+
 /// Records that the connection of a replica is closed.
 pub(in crate::replication) fn member_gone(context: &CoreContext, connection: &Connection) {
     if let Some(membership) = &mut context.process.replication.members.lock().membership {
@@ -361,7 +391,9 @@ pub(in crate::replication) fn run_member_tasks(core: &mut ServerCore) {
     let started = *state.started.get_or_insert(context.steady);
     // After a restart it must meet a replica of its former group before it founds a new one with empty replicas.
     let is_settled = context.steady.0 - started.0 >= REUNION;
-    if !is_leaving && !state.is_handing_over && is_streaming(context) {
+    // The list in its files may be older than that of a replica which has not reported yet.
+    let is_comparing = replication.life.service() == Service::Comparing;
+    if !is_leaving && !is_comparing && !state.is_handing_over && is_streaming(context) {
         if state.reign.as_ref().is_some_and(|reign| reign.is_blank()) {
             core.log.announce_log_end(context);
         }

@@ -30,6 +30,7 @@ use runtime::net::ConnId;
 use std::time::Duration;
 use storage::aof::state::Phase;
 use storage::log::recorded::Refusal;
+use storage::replication::members::identity::outlasts_stop;
 use storage::replication::members::on_replica::{
     accept_copy, as_member, is_unlisted, join_members, member_hello,
 };
@@ -256,7 +257,7 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
     let lacks_node_id = followed.link.state() == LinkState::Connect
         && context.process.cluster.is_some()
         && following.node_id.lock().is_none();
-    let is_starting = is_loading || following.is_starting() || lacks_node_id;
+    let is_starting = is_loading || context.process.replication.is_starting() || lacks_node_id;
     if followed.is_paused {
         followed.link.noise(context.steady);
     }
@@ -792,8 +793,17 @@ pub(in crate::replication) fn own_member_name(core: &ServerCore) -> Option<Strin
 /// Closes the connection to the primary as if it were lost. Returns false if there was none.
 pub(crate) fn kill_link(core: &mut ServerCore) -> bool {
     let followed = core.replication.followed.as_ref();
-    let Some(peer) = followed.and_then(|it| it.peer.filter(|_| it.conn.is_some())) else {
-        return false;
+    let is_connected = followed.is_some_and(|it| it.peer.is_some() && it.conn.is_some());
+    if is_connected {
+        connect_anew(core);
+    }
+    is_connected
+}
+
+/// Like [`kill_link`], but also ends an attempt to connect.
+pub(crate) fn connect_anew(core: &mut ServerCore) {
+    let Some(peer) = core.replication.followed.as_ref().and_then(|it| it.peer) else {
+        return;
     };
     core.peers.hang_up(&mut core.context, peer);
     primary_event(core, peer, PeerEvent::Closed("killed".to_owned()));
@@ -807,7 +817,20 @@ pub(crate) fn kill_link(core: &mut ServerCore) -> bool {
             followed.applying.forget_rest();
         }
     }
-    true
+}
+
+/// Tells the primary of a member that it shuts down cleanly, and so can return as the same member. Other servers ignore this request.
+pub(crate) fn announce_stop(core: &mut ServerCore) {
+    let context = &mut core.context;
+    if let Some(followed) = &core.replication.followed
+        && let Some(conn) = followed
+            .conn
+            .filter(|_| followed.link.state() == LinkState::Connected)
+        && outlasts_stop(&context.process.storage, &context.settings)
+    {
+        let request = engine::resp::command::request(&[b"REPLCONF", b"ACK", b"STOPPING"]);
+        context.act(Output::Send(conn, request));
+    }
 }
 
 /// Closes the connection to the primary, if there is one. Later events of that connection are ignored.

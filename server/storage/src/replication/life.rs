@@ -16,9 +16,9 @@ pub struct Life {
 #[derive(Debug, Default)]
 pub struct State {
     cycle: Lifecycle,
-    /// None until the Sentinels or the cluster have told this server about its replicas.
+    /// None unless the Sentinels or the cluster keep this server informed about its replicas.
     pub census: Option<Census>,
-    /// True if the cluster has found that this node has nothing to compare.
+    /// True for a primary of a cluster that has no slots, and so nothing to compare.
     pub needs_no_comparison: bool,
     /// True if the start has loaded the AOF that the last process has kept.
     pub has_own_aof: bool,

@@ -13,7 +13,7 @@ use engine::time::SteadyMillis;
 use parking_lot::{Mutex, MutexGuard};
 use peers::named_primary::{Inquiry, Sentinels};
 use replication::id::GroupMark;
-use replication::lifecycle::Lifecycle;
+use replication::lifecycle::{Lifecycle, Service};
 use replication::members::MemberId;
 use replication::position::Position;
 use replication::version::adapter::Estimate;
@@ -150,6 +150,12 @@ impl ReplicationState {
     pub fn keep_version(&self, group: GroupMark) {
         self.history().join(group);
         self.life.change(|life| *life = Lifecycle::starting());
+    }
+
+    /// True until the files are loaded, and the life cycle has taken up the role of the start. No link and no duty may begin before.
+    #[inline]
+    pub fn is_starting(&self) -> bool {
+        self.following.is_starting() || self.life.service() == Service::Loading
     }
 
     /// True if the history `offered` comes from a stranger at the primary's address, and would replace data. `linked` is the

@@ -64,7 +64,7 @@ impl Fault {
     /// has shown up there before. The others have scripted scenarios.
     pub const NOTICEABLE: [(Fault, u64); 7] = [
         (Fault::ViewLate, 81),
-        (Fault::OffsetEarly, 0),
+        (Fault::OffsetEarly, 2179),
         (Fault::PauseIgnored, 0),
         (Fault::ViewKept, 0),
         (Fault::AddressTrusted, 0),

@@ -26,8 +26,9 @@ impl Server {
     /// Tells the life cycle of the role that the cluster has ordered.
     pub(super) fn change_life(&mut self, now: i64) {
         let (role, version) = (self.life_role(), self.data.version());
-        if role == LifeRole::Primary {
-            self.cycle.confirm();
+        match role {
+            LifeRole::Primary => self.cycle.promoted(),
+            LifeRole::Replica => self.cycle.demoted(),
         }
         self.cycle.changed_role(role, version, SteadyMillis(now));
     }
@@ -55,11 +56,14 @@ impl World {
             return;
         };
         let census = machine.census();
-        if census.is_none() || it.data.has_own_term() {
+        if census.is_none() && machine.is_primary() || it.data.has_own_term() {
             return it.cycle.confirm();
         }
-        match it.cycle.tick(census, now) {
+        let action = match it.cycle.tick(census, now) {
             Some(Action::Settle) => it.cycle.settled(now),
+            action => action,
+        };
+        match action {
             Some(Action::Fetch((_, source))) => {
                 let (source, history) = (usize::from(source), self.dice.next_u64());
                 if self.is_awake(source) && self.network.is_whole(server, source) {
@@ -71,7 +75,7 @@ impl World {
                 it.cycle
                     .changed_role(LifeRole::Primary, it.data.version(), now);
             }
-            Some(Action::GiveUp) | None => {}
+            Some(Action::Settle | Action::GiveUp) | None => {}
         }
     }
 
@@ -87,6 +91,10 @@ impl World {
         if it.data.has_own_term() {
             it.cycle.confirm();
         }
-        it.cycle.admits(address, applicant, SteadyMillis(self.now))
+        let is_admitted = it.cycle.admits(address, applicant, SteadyMillis(self.now));
+        if is_admitted {
+            self.servers[replica].cycle.linked();
+        }
+        is_admitted
     }
 }

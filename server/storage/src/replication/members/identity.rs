@@ -50,6 +50,11 @@ fn wanted_file(storage: &Storage, settings: &Settings) -> Option<(PathBuf, Membe
     stores.then(|| (member_path(settings), me))
 }
 
+/// True for a member that has files, and so is the same member after a clean shutdown.
+pub fn outlasts_stop(storage: &Storage, settings: &Settings) -> bool {
+    wanted_file(storage, settings).is_some()
+}
+
 fn replace(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()> {
     let temp = path.with_added_extension("temp");
     store(disk, text.as_bytes(), &temp)?;
@@ -171,14 +176,23 @@ impl FormerMember {
                 ));
             }
         };
-        let stopped = path.with_extension("stopped");
-        let stopped = read(&stopped)
-            .ok()
-            .filter(|_| remove(disk, &stopped).is_ok());
+        let stopped = read(&path.with_extension("stopped")).ok();
         storage.replication.members.file.0.lock().file = Some((path, number));
         // A primary that has lost the parameter still has to end its group.
         let is_needed = is_member || stopped.is_some() && settings.replication.replicaof.is_none();
-        Ok(is_needed.then_some(FormerMember { number, stopped }))
+        let mut member = FormerMember { number, stopped };
+        if !is_needed {
+            member.use_up_stop(storage, settings);
+        }
+        Ok(is_needed.then_some(member))
+    }
+
+    /// Removes the mark of a clean shutdown, which is wrong as soon as this server promises or acknowledges anything. Until the end of the
+    /// load it does neither, so a start that is interrupted keeps the vote.
+    fn use_up_stop(&mut self, storage: &Storage, settings: &Settings) {
+        let path = member_path(settings).with_extension("stopped");
+        self.stopped
+            .take_if(|_| remove(&*storage.disk, &path).is_err());
     }
 
     /// True if `note` describes data that this member has stored, and not a backup of another group.
@@ -187,7 +201,8 @@ impl FormerMember {
     }
 
     /// Continues as a member with the loaded data, which `note` describes. Clients must still wait.
-    pub(crate) fn resume(self, storage: &Storage, settings: &Settings, note: &Note) {
+    pub(crate) fn resume(mut self, storage: &Storage, settings: &Settings, note: &Note) {
+        self.use_up_stop(storage, settings);
         let replication = &storage.replication;
         let (me, promised) = match self.promise_at_clean_stop(settings, note) {
             Some(promised) => (self.number, promised),

@@ -143,14 +143,6 @@ impl Members {
         }
     }
 
-    /// True if this member knows the age of its data, so that elections protect newer data.
-    pub fn knows_origin(&self) -> bool {
-        self.lock()
-            .membership
-            .as_ref()
-            .is_some_and(|it| !it.has_origin(None))
-    }
-
     /// Sets the values that gates read without the lock.
     pub fn publish(&self, is_short: bool, is_outdated: bool) {
         self.is_short.store(is_short, Ordering::Relaxed);
