@@ -124,11 +124,12 @@ pub(crate) struct Redirect {
     pub(crate) to: IpAddr,
 }
 
-/// A SCAN through a `plain-port` that has failed, although the same port has served all queues just before and after it.
+/// A SCAN through a `plain-port` that has failed twice, although the same port has served reads just before and after each time.
 #[derive(Clone, Debug)]
 pub(crate) struct FailedScan {
     pub(crate) server: usize,
     pub(crate) times: RangeInclusive<Time>,
+    pub(crate) reply: String,
 }
 
 /// A WAIT after a new job.

@@ -146,16 +146,26 @@ pub fn run_all(program: &Path, seeds: Range<u64>) -> Vec<(u64, Report)> {
 
 /// The report of a seed. If it breaks a rule, each event is left out without which it still breaks that rule.
 pub fn reduce(program: &Path, seed: u64) -> Report {
+    reduce_by(program, seed, |report| {
+        report.violation.as_ref().map(|violation| violation.rule)
+    })
+}
+
+/// The report of a seed. If it has a `symptom`, each event is left out without which it still has the same one.
+pub fn reduce_by<T: PartialEq>(
+    program: &Path,
+    seed: u64,
+    symptom: impl Fn(&Report) -> Option<T>,
+) -> Report {
     let mut shortest = run(program, seed, &[]);
-    let rule_of = |report: &Report| report.violation.as_ref().map(|violation| violation.rule);
-    let Some(rule) = rule_of(&shortest) else {
+    let Some(first) = symptom(&shortest) else {
         return shortest;
     };
     let mut left_out = Vec::new();
     for event in (0..Plan::draw(seed).events.len()).rev() {
         left_out.push(event);
         let report = run(program, seed, &left_out);
-        if rule_of(&report) == Some(rule) {
+        if symptom(&report).as_ref() == Some(&first) {
             shortest = report;
         } else {
             left_out.pop();

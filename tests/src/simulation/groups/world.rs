@@ -19,11 +19,13 @@ use self::faults::Repair;
 use self::supervisor::Absence;
 use super::checks::recovery::{self, RECOVERY_TIME};
 use super::checks::{losses, messages, service, states};
-use super::clients::{Shared, bystander, channel, observer, operator, scanner, stream, worker};
+use super::clients::{
+    Shared, bystander, channel, observer, operator, replacement, scanner, stream, worker,
+};
 use super::events::{Action, Moment, Traffic};
 use super::history::{History, Job, PossibleLoss, Time, Trouble};
 use super::nodes::Node;
-use super::plan::Plan;
+use super::plan::{Layout, Plan};
 use super::violation::{Rule, Violation};
 use super::{boot, story};
 use crate::simulated_server::START;
@@ -251,6 +253,19 @@ impl World {
         };
         match self.write_and_rest(limit) {
             Err(violation) if may_need_person && violation.rule != Rule::NoCrash => Ok(None),
+            Err(violation)
+                if violation.rule == Rule::AcceptsWrites
+                    && self.shared.plan.layout == Layout::Cluster =>
+            {
+                // The operator changes nothing unless a shard is left without any data.
+                self.start_client(replacement::give_up_lost_shards);
+                let disturbances = self.shared.history.borrow().disturbances.len();
+                self.pass(Duration::from_secs(5))?;
+                if self.shared.history.borrow().disturbances.len() == disturbances {
+                    return Err(violation);
+                }
+                self.write_and_rest(limit).map(Some)
+            }
             result => result.map(Some),
         }
     }

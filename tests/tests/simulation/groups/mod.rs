@@ -4,7 +4,7 @@ mod seeds;
 
 use std::path::Path;
 
-use darter_tests::simulation::groups::{Rule, runner};
+use darter_tests::simulation::groups::runner::{self, Report};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_simulate_groups");
 
@@ -20,19 +20,16 @@ fn a_seed_repeats_its_bytes_and_logs() {
 }
 
 #[test]
-fn a_failure_is_reduced_to_the_events_that_matter() {
-    let (program, seed) = (Path::new(PROGRAM), 1160);
-    let [whole, reduced] = [
-        runner::run(program, seed, &[]),
-        runner::reduce(program, seed),
-    ];
-    let events = |story: &str| story.matches("==>").count();
-    assert_eq!(
-        reduced.violation.map(|violation| violation.rule),
-        Some(Rule::PlannedChange)
-    );
+fn a_story_is_reduced_to_the_events_that_matter() {
+    let (program, seed) = (Path::new(PROGRAM), 2);
+    let has_failover = |report: &Report| report.story.contains("+odown").then_some(());
+    let whole = runner::run(program, seed, &[]);
+    let reduced = runner::reduce_by(program, seed, has_failover);
+    let power_cuts = |report: &Report| report.story.matches("loses power").count();
+    assert!(power_cuts(&whole) > 1, "{}", whole.story);
+    assert_eq!(power_cuts(&reduced), 1, "{}", reduced.story);
     assert!(
-        events(&reduced.story) < events(&whole.story),
+        !reduced.story.contains("gets SENTINEL"),
         "{}",
         reduced.story
     );

@@ -111,7 +111,8 @@ fn check_scans(plan: &Plan, history: &History) -> Result<(), Violation> {
         Some(scan) => {
             let (name, time) = (plan.name(scan.server), scan.times.start());
             Err(Rule::OneAnswer.broken(format!(
-                "at {time:.3?}, the plain-port of {name} serves reads, but no SCAN"
+                "at {time:.3?}, the plain-port of {name} serves reads, but no SCAN: {}",
+                scan.reply
             )))
         }
         None => Ok(()),

@@ -133,10 +133,15 @@ fn move_queue(shared: &Shared, queue: usize, target: usize) -> Option<usize> {
 
 /// Makes one server of a pair or a chain the primary, and the others its replicas.
 pub(crate) fn appoint(shared: &Shared, primary: usize) {
-    command(shared, primary, "REPLICAOF NO ONE");
+    // A server refuses the command while it loads its data.
+    let insist = |server, text: &str| {
+        while command(shared, server, text) == Outcome::Refused {
+            sleep(5 * PAUSE);
+        }
+    };
+    insist(primary, "REPLICAOF NO ONE");
     for server in (0..shared.plan.servers.len()).filter(|server| *server != primary) {
-        command(
-            shared,
+        insist(
             server,
             &format!("REPLICAOF {} {PORT}", shared.host(primary)),
         );

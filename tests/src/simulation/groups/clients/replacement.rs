@@ -1,5 +1,6 @@
-//! The operator's steps for a node of a cluster that has returned without its `nodes.conf`.
+//! The operator's steps for a node of a cluster that is lost, or has returned without its `nodes.conf`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use runtime::thread::sleep;
@@ -21,7 +22,13 @@ pub(crate) fn add_in_place_of_lost_node(shared: &Shared, node: usize) {
     let held = |queue: &usize| shared.history.borrow().holds(node, *queue);
     let queue = (0..shared.plan.queues().len()).find(held).unwrap_or(0);
     let mut waiting_since = now();
-    while join_shard(shared, node, queue).is_none() {
+    let mut has_joined = false;
+    loop {
+        has_joined = has_joined || join_shard(shared, node, queue).is_some();
+        // Nodes that have forgotten a primary don't vote for its replicas.
+        if has_joined && replica_of(shared, &lost_id).is_none() {
+            break;
+        }
         sleep(RETRY_DELAY);
         if now() > waiting_since + PATIENCE {
             force_failover(shared, &lost_id);
@@ -58,14 +65,47 @@ fn join_shard(shared: &Shared, node: usize, queue: usize) -> Option<()> {
 
 /// Promotes a replica of the lost node, as the logs advise if no replica takes over by itself.
 fn force_failover(shared: &Shared, lost_id: &str) {
-    let follows_lost_node = |node: &usize| {
-        let nodes = ask_once(shared.address(*node), "CLUSTER NODES");
-        let is_own_line = |line: &str| line.contains("myself") && line.contains(lost_id);
-        nodes.is_ok_and(|nodes| nodes.text().lines().any(is_own_line))
-    };
-    if let Some(replica) = (0..shared.plan.nodes()).find(follows_lost_node) {
+    if let Some(replica) = replica_of(shared, lost_id) {
         carry_out(shared, replica, Order::ForcedFailover("FORCE"));
     }
+}
+
+fn replica_of(shared: &Shared, id: &str) -> Option<usize> {
+    (0..shared.plan.nodes()).find(|node| {
+        let nodes = ask_once(shared.address(*node), "CLUSTER NODES");
+        let is_own_line = |line: &str| line.contains("myself") && line.contains(id);
+        nodes.is_ok_and(|nodes| nodes.text().lines().any(is_own_line))
+    })
+}
+
+/// Gives up the data of each failed primary whose running replicas are all empty. The manual leaves that to an operator, because
+/// an empty successor would erase the shard when its primary returns.
+pub(crate) fn give_up_lost_shards(shared: &Shared) {
+    let mut shards = BTreeMap::<String, Vec<usize>>::new();
+    for node in 0..shared.plan.nodes() {
+        if let Some(primary) = failed_primary_of(shared, node) {
+            shards.entry(primary).or_default().push(node);
+        }
+    }
+    let is_empty = |node: &usize| {
+        let info = ask_once(shared.address(*node), "INFO");
+        info.is_ok_and(|info| {
+            info.text().contains("data_version:has_data=0") && !info.text().contains("db0:")
+        })
+    };
+    for replicas in shards.values().filter(|all| all.iter().all(is_empty)) {
+        carry_out(shared, replicas[0], Order::ForcedFailover("FORCE"));
+    }
+}
+
+/// The ID of this node's primary, if that counts as failed.
+fn failed_primary_of(shared: &Shared, node: usize) -> Option<String> {
+    let nodes = ask_once(shared.address(node), "CLUSTER NODES").ok()?;
+    let own = nodes.text().lines().find(|line| line.contains("myself"))?;
+    let primary = own.split(' ').nth(3)?;
+    let mut lines = nodes.text().lines();
+    let has_failed = lines.any(|line| line.starts_with(primary) && line.contains("master,fail "));
+    has_failed.then(|| primary.to_owned())
 }
 
 /// True if the node has been seen not to know the ID.
