@@ -52,8 +52,10 @@ impl Group {
             for replica in &mut self.replicas {
                 replica.request_news(&self.access, cx);
             }
-            // A new replica may have taken over before the primary has listed it.
-            let follows = self.primary.primary_host.clone();
+            // A new replica may have taken over before the primary has listed it. Then the primary has continued its own history there.
+            // Any other server that it follows must not get the group's password.
+            let has_continued = self.primary.is_link_up && self.primary.former.is_some();
+            let follows = self.primary.primary_host.clone().filter(|_| has_continued);
             self.probe(follows.map(|host| (host, self.primary.primary_port)), cx);
         }
         if is_primary {
