@@ -472,10 +472,7 @@ impl Forwarder {
                     link,
                 );
             }
-            if link.pings.is_empty() {
-                link.active_at = self.now;
-            }
-            link.ping(since);
+            link.ping_after_rest(since, self.now);
         }
         Feed::Open(id)
     }

@@ -142,11 +142,11 @@ impl Link {
     }
 
     /// Like [`Link::ping`]. The time in which the link has had nothing to say does not count as silence.
-    pub(super) fn ping_now(&mut self, now: SteadyMillis) {
+    pub(super) fn ping_after_rest(&mut self, since: SteadyMillis, now: SteadyMillis) {
         if self.pings.is_empty() {
             self.active_at = now;
         }
-        self.ping(now);
+        self.ping(since);
     }
 
     pub(super) fn expected(&self) -> impl Iterator<Item = &Expected> {

@@ -42,7 +42,7 @@ impl Held {
     /// Pings the feed of a former owner. None if there is no such feed.
     fn behind(feed: Option<LinkId>, links: &mut Links, now: SteadyMillis) -> Option<Held> {
         let link = links.writable(feed?)?;
-        link.ping_now(now);
+        link.ping_after_rest(now, now);
         Some(Held {
             feed: feed?,
             missing_pongs: link.pings.len(),

@@ -31,12 +31,13 @@ pub(super) fn check_save_points(context: &mut CoreContext) {
         .find(|point| changes >= point.changes && seconds > point.seconds as i64);
     // While writes are refused, no change could reach a save point.
     let is_due = reached.is_some() || cannot_save(&context.process, &context.settings);
-    let reached = reached.map(|point| (point.changes, point.seconds));
     if is_due && let Ok(claim) = claim_snapshot(context, Purpose::Background) {
         match reached {
-            Some((changes, seconds)) => {
-                tracing::info!("{changes} changes in {seconds} seconds. Saving...")
-            }
+            Some(point) => tracing::info!(
+                "{} changes in {} seconds. Saving...",
+                point.changes,
+                point.seconds
+            ),
             None => {
                 tracing::info!("The last snapshot has failed, so writes are refused. Saving...")
             }
