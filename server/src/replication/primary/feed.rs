@@ -4,6 +4,7 @@
 //! - Every addition ends between two units of the log, so a heartbeat never stands inside a transaction.
 //! - The offset of the replication history counts all bytes that are appended while there is a backlog, and no others.
 
+use super::hand_off;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use engine::effect::readers::Reader;
@@ -76,12 +77,8 @@ impl CoreReplication {
         drop(primary);
         for core in cores.iter() {
             self.hand_off.fed_cores.insert(core);
-            state.announce(core);
-            // This core looks for news before it sleeps.
-            if core != context.me() {
-                context.process.threads.wake(core);
-            }
         }
+        hand_off::wake(context, &cores);
         self.count_stream_bytes(len);
         Some(Fed { start, trail })
     }

@@ -78,7 +78,8 @@ pub(crate) fn note_sent(context: &CoreContext, below: LogPosition) {
     );
 }
 
-fn wake(context: &CoreContext, cores: &CoreSet) {
+/// Tells these cores that there is news for their replicas or for their held replies.
+pub(super) fn wake(context: &CoreContext, cores: &CoreSet) {
     for core in cores.iter() {
         context.process.replication.announce(core);
         // This core looks for news before it sleeps.
