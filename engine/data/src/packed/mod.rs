@@ -1,6 +1,7 @@
-//! Small collections, each packed in one allocation in Redis's own byte layout. A snapshot or DUMP copies the bytes
-//! unchanged.
+//! Small collections and their elements, each packed in one allocation. Listpacks and intsets have Redis's own byte layout.
 
+mod codes;
 pub mod element;
 pub mod intset;
 pub mod listpack;
+pub mod text;
