@@ -174,6 +174,8 @@ pub struct Core {
     pub(super) announcements: Announcements,
     /// Scripts that have waited for cold values, with their shards.
     pub(super) repeats: Vec<(ShardId, Block)>,
+    /// Blocking commands that look at their keys again with the next flush.
+    pub(super) second_looks: Vec<WaiterId>,
 }
 
 impl Core {
@@ -210,6 +212,7 @@ impl Core {
             waits: HashMap::default(),
             announcements: Announcements::default(),
             repeats: Vec::new(),
+            second_looks: Vec::new(),
             next_waiter: u64::from(me.0) << 48,
         }
     }
@@ -468,11 +471,15 @@ impl Core {
     /// True if there are blocks to flush.
     #[inline]
     pub fn has_outgoing(&self) -> bool {
-        !self.returns.is_empty() || !self.local_answers.is_empty() || !self.requests.are_empty()
+        !self.returns.is_empty()
+            || !self.local_answers.is_empty()
+            || !self.requests.are_empty()
+            || !self.second_looks.is_empty()
     }
 
     /// Takes the requests for all cores, this one included.
     pub fn take_requests(&mut self, mut send: impl FnMut(ShardId, Box<Block>)) {
+        self.begin_second_looks();
         while let Some((to, block)) = self.requests.take_next() {
             send(to, block);
         }

@@ -346,9 +346,8 @@ impl Core {
             }
             (OpKind::TryBlocking { .. }, State::Asked) => self.found_nothing(id),
             (OpKind::LinkBarrier(_), State::Announced) => {
-                for pending in self.confirm(id) {
-                    self.look_again(pending);
-                }
+                let linked = self.confirm(id);
+                self.second_looks.extend(linked);
             }
             (OpKind::Ready, State::Waiting) => self.serve_late(id),
             (OpKind::Leave(_), State::Leaving(shards))
@@ -436,11 +435,21 @@ impl Core {
         self.announcements.join(&link);
         match !wait.is_local && first <= id {
             true => self.stand_in_line(id),
-            false => self.look_again(id),
+            false => self.second_looks.push(id),
         }
     }
 
-    /// Lets a command look at its keys once all cores know its link.
+    /// Lets the commands whose links all cores know by now look at their keys again. This is the last step before the flush that gives
+    /// these looks their place in the order, so no slow command can come between the check of a socket and that place.
+    #[inline]
+    pub(super) fn begin_second_looks(&mut self) {
+        if !self.second_looks.is_empty() {
+            for id in std::mem::take(&mut self.second_looks) {
+                self.look_again(id);
+            }
+        }
+    }
+
     fn look_again(&mut self, id: WaiterId) {
         let wait = &self.waits[&id];
         // It has found nothing at its own place in the order, so it must not take what was pushed after its client's close.

@@ -22,6 +22,9 @@ const MOST_OWED_TO_STRANGERS: u64 = 17 << 10;
 
 /// Maximum size in bytes of the [late messages](ClientOutput::late) that a subscriber may have beyond its limits.
 const MAX_LATE_BYTES: usize = 256 << 20;
+/// Number of periodic checks with unsent bytes after which no further messages count as late, as they would have piled up without a
+/// slow command, too. One check proves nothing: after a slow command it finds the bytes whose sending had just begun.
+const BEHIND_AFTER_CHECKS: u8 = 2;
 /// Number of periodic checks without progress after which a client is stuck: one second.
 const STUCK_AFTER_CHECKS: u8 = 10;
 /// Number of periodic checks without progress after which a client is reported, if its commands wait for it to read: two seconds.
@@ -41,9 +44,8 @@ pub(crate) struct ClientOutput {
     invalidations: u32,
     /// Number of successive periodic checks that have found unsent bytes, of which the client has read none.
     checks_without_progress: u8,
-    /// True from a periodic check that finds unsent bytes until all are sent. No further messages count as late then, as they would
-    /// have piled up without a slow command, too.
-    is_behind: bool,
+    /// Number of periodic checks that have found unsent bytes since all were last sent. See [`BEHIND_AFTER_CHECKS`].
+    checks_with_backlog: u8,
     /// True once the log has said that the client's commands wait for it to read.
     is_reported: bool,
     /// True if the connection is in the core's list of connections that have output or are about to be closed.
@@ -88,13 +90,15 @@ impl ClientOutput {
         self.late = (self.late as usize).saturating_sub(sent) as u32;
         self.invalidations = (self.invalidations as usize).saturating_sub(sent) as u32;
         self.unsent = unsent;
-        self.is_behind &= unsent > 0;
+        if unsent == 0 {
+            self.checks_with_backlog = 0;
+        }
         self.note_progress();
     }
 
     /// Notes that `len` bytes of the output are [late messages](ClientOutput::late).
     pub(crate) fn add_late(&mut self, len: usize) {
-        if !self.is_behind {
+        if self.checks_with_backlog < BEHIND_AFTER_CHECKS {
             self.late = (self.late as usize + len).min(MAX_LATE_BYTES) as u32;
         }
     }
@@ -248,7 +252,7 @@ impl Connection {
         }
         let checks = self.output.checks_without_progress.saturating_add(1);
         self.output.checks_without_progress = checks;
-        self.output.is_behind = true;
+        self.output.checks_with_backlog = self.output.checks_with_backlog.saturating_add(1);
         if self.output.is_stuck() {
             self.output.late = 0;
         }

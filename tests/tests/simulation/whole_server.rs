@@ -46,6 +46,12 @@ fn pass_seeds(usual: u64, run: fn(u64) -> Result<Figures, Failure>, describe: fn
     }
 }
 
+fn assert_passes(run: Result<Figures, Failure>) {
+    if let Err(failure) = run {
+        panic!("{failure}");
+    }
+}
+
 #[test]
 fn features_keep_their_promises_together() {
     pass_seeds(SEEDS, |seed| run(seed, None), describe);
@@ -54,32 +60,36 @@ fn features_keep_their_promises_together() {
 /// In this run, the pause of a leaving client's socket waits for a sync of the AOF.
 #[test]
 fn a_client_moves_as_soon_as_its_held_output_has_left() {
-    if let Err(failure) = run(39_239, None) {
-        panic!("{failure}");
-    }
+    assert_passes(run(39_239, None));
 }
 
 /// In this run, the last client that is to leave a core can't be moved.
 #[test]
 fn a_core_sleeps_after_its_last_departure_has_failed() {
-    if let Err(failure) = run(1_011_795, None) {
-        panic!("{failure}");
-    }
+    assert_passes(run(1_011_795, None));
 }
 
 /// In this run, a transaction on the only serving core waits for a cold value halfway, and a parked core still has work for an index.
 #[test]
 fn a_parked_core_shows_no_half_transaction_to_queries() {
-    if let Err(failure) = run(1_036_157, None) {
-        panic!("{failure}");
-    }
+    assert_passes(run(1_036_157, None));
 }
 
 #[test]
 fn entries_that_arrive_after_the_last_reader_has_left_are_merged() {
-    if let Err(failure) = protocol::run(1_010_591) {
-        panic!("{failure}");
-    }
+    assert_passes(protocol::run(1_010_591));
+}
+
+/// In this run, a slow script follows in the tick in which all cores have confirmed the link of a blocking pop.
+#[test]
+fn a_second_look_takes_no_job_for_a_worker_that_has_left() {
+    assert_passes(protocol::run(2_009_842));
+}
+
+/// In this run, a slow script begins while a message is being sent.
+#[test]
+fn a_subscriber_is_not_behind_because_of_a_slow_command() {
+    assert_passes(protocol::run(2_011_472));
 }
 
 #[test]
