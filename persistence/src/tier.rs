@@ -40,7 +40,8 @@ fn encode(value: ValueRef<'_>, out: &mut Vec<u8>) {
     };
     let mut writer = Writer::new(out, version, false);
     let layout = if let ValueRef::Hash(hash) = value
-        && let (Encoding::ListpackEx, Some(pack)) = (hash.encoding(), hash.listpack())
+        && hash.encoding() == Encoding::ListpackEx
+        && let Some(pack) = hash.listpack()
     {
         // It keeps this encoding even if no field expires any more.
         writer.string(pack.bytes());
@@ -152,7 +153,8 @@ impl<'a> Stored<'a> {
         }
         let most = if is_general { 0 } else { u64::MAX };
         let limits = &data::limits::Limits {
-            hash_max_listpack_entries: most,
+            // A hash that was packed despite its long values has no seed.
+            hash_max_listpack_entries: if self.extra.is_empty() { u64::MAX } else { 0 },
             hash_max_listpack_value: most,
             set_max_intset_entries: most,
             set_max_listpack_entries: most,
@@ -169,6 +171,7 @@ impl<'a> Stored<'a> {
                 .map(u64::from_le_bytes)
                 .map_or(seed, HashSeed),
             now: UnixMillis(0),
+            shapes: None,
         };
         Some(
             match values::read(self.layout, &mut reader, &mut maker).ok()? {

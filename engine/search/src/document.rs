@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use data::packed::element::Element;
+use data::packed::text::Text;
 use data::time::UnixMillis;
 use data::value::ValueRef;
 use data::value::hash::Hash;
@@ -24,7 +24,7 @@ pub(crate) enum Document<'a> {
 /// The value of a field, or a match of a path.
 #[derive(Clone, Copy)]
 pub(crate) enum Found<'a> {
-    Field(Element<'a>),
+    Field(Text<'a>),
     Json(Json<'a>),
 }
 
@@ -118,8 +118,8 @@ impl<'a> Found<'a> {
     /// None for JSON that is no string.
     pub(crate) fn text(self) -> Option<Cow<'a, [u8]>> {
         match self {
-            Found::Field(Element::Bytes(bytes)) => Some(bytes.into()),
-            Found::Field(number) => Some(number.to_vec().into()),
+            Found::Field(Text::Bytes(bytes)) => Some(bytes.into()),
+            Found::Field(text) => Some(text.to_vec().into()),
             Found::Json(json) => json.string(),
         }
     }
@@ -134,8 +134,8 @@ impl<'a> Found<'a> {
 
     pub(crate) fn number(self) -> Option<f64> {
         match self {
-            Found::Field(Element::Int(number)) => Some(number as f64),
-            Found::Field(Element::Bytes(bytes)) => float(bytes),
+            Found::Field(Text::Int(number)) => Some(number as f64),
+            Found::Field(text) => text.with_bytes(float),
             Found::Json(json) => json.number().map(|it| it.to_float()),
         }
     }
@@ -150,7 +150,7 @@ impl<'a> Found<'a> {
 
     pub(crate) fn value(self) -> Value {
         match self {
-            Found::Field(element) => Value::Text(element.to_vec()),
+            Found::Field(text) => Value::Text(text.to_vec()),
             Found::Json(json) => json.into(),
         }
     }

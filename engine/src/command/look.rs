@@ -54,7 +54,7 @@ pub fn look(context: &mut ShardContext<'_>, words: &Args<'_>) -> Found {
                 found.push(Some(string.bytes(&mut IntBuffer::new())))
             }
             Some(ValueRef::Hash(hash)) if !field.is_empty() => match hash.get(field, now) {
-                Some(value) => found.push(Some(value.bytes(&mut IntBuffer::new()))),
+                Some(value) => value.with_bytes(|value| found.push(Some(value))),
                 None => {
                     found.push(None);
                     context.expire_field(key, field);

@@ -171,7 +171,7 @@ fn is_compressible_table(hash: &Hash) -> bool {
 fn is_compressible(database: &Database, entry: Entry<'_>, when: Compress) -> bool {
     let bytes = match entry.hot_value() {
         Some(ValueRef::String(StringRef::Raw(bytes) | StringRef::Embedded(bytes))) => Some(bytes),
-        Some(ValueRef::Hash(hash)) if !hash.is_table() => hash.listpack().map(|pack| pack.bytes()),
+        Some(ValueRef::Hash(hash)) if !hash.is_table() => hash.packed_bytes(),
         Some(ValueRef::Hash(hash)) if is_compressible_table(hash) => None,
         // A larger document is a tree, of which commands use only a small part.
         Some(ValueRef::Json(_)) if entry.allocated() <= LONG_BYTES => None,

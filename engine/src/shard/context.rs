@@ -11,6 +11,7 @@ mod moving;
 mod writes;
 
 use crate::value::Type;
+use crate::value::hash::Rules;
 use std::cell::Cell;
 
 use smallvec::SmallVec;
@@ -277,6 +278,12 @@ impl<'a> ShardContext<'a> {
     /// The seed of hashes, for a collection that becomes a hash table.
     pub fn seed(&self) -> HashSeed {
         self.shard.seed
+    }
+
+    /// The rules for a new hash of the selected database.
+    pub fn hash_rules(&mut self) -> Rules<'_> {
+        let due_by = self.due_by();
+        self.shard.hash_rules(self.db, due_by)
     }
 
     /// The log entries of the running command, see [`ShardLog`].

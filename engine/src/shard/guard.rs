@@ -19,6 +19,7 @@ use crate::keyspace::key::{HashSeed, Key};
 use crate::random::Random;
 use crate::time::UnixMillis;
 use crate::value::collection::Collection;
+use crate::value::hash::Rules;
 use data::limits::Limits;
 
 /// Indicates whether a key still exists after a change.
@@ -128,6 +129,15 @@ impl<'s, T: Collection> Guard<'s, T> {
         // SAFETY: see the invariant of `value`. Parameters and random numbers are not part of the keyspace.
         let value = unsafe { self.value.as_mut() };
         (value, &self.shard.limits.values, &mut self.shard.random)
+    }
+
+    /// The collection for changes, with the rules for those of a hash.
+    #[inline]
+    pub fn with_hash_rules(&mut self) -> (&mut T, Rules<'_>) {
+        self.mark_changed();
+        // SAFETY: see the invariant of `value`. Parameters and shapes are not part of any entry.
+        let value = unsafe { self.value.as_mut() };
+        (value, self.shard.hash_rules(self.db, self.due_by))
     }
 
     /// The collection for changes, with the log entries of the running command.

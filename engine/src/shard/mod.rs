@@ -52,6 +52,7 @@ use crate::random::Random;
 use crate::shard::tiering::Tier;
 use crate::time::UnixMillis;
 use crate::value::collection::Variant;
+use crate::value::hash::Rules;
 use crate::value::string::shared::SharedBytes;
 use databases::Databases;
 use eviction::{Eviction, Ledger};
@@ -300,6 +301,17 @@ impl Shard {
     #[inline]
     pub fn database_mut(&mut self, db: DbIndex) -> &mut Database {
         &mut self.databases[db.0 as usize]
+    }
+
+    /// The rules for new fields and new hashes of a database. Fields that expire at `now` or before count as absent.
+    #[inline]
+    pub fn hash_rules(&mut self, db: DbIndex, now: UnixMillis) -> Rules<'_> {
+        Rules {
+            now,
+            limits: &self.limits.values,
+            seed: self.seed,
+            shapes: Some(self.databases[db.0 as usize].shapes()),
+        }
     }
 
     /// Prefetches the memory of `keys`, so that the accesses of up to [`MOST_PREFETCHED`] of them overlap.

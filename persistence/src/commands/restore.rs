@@ -251,11 +251,7 @@ fn read(context: &mut ShardContext<'_>, payload: &[u8]) -> Result<Restored, Comm
             .shard()
             .warn(|| format!("RESTORE leaves out {KEY_METADATA}"));
     }
-    let mut maker = Maker {
-        limits: &limits.values,
-        seed: context.seed(),
-        now: context.due_by(),
-    };
+    let mut maker = Maker::from(context.hash_rules());
     let mut reader = Reader::new(bytes);
     let value = payload::read_from(&mut reader, payload::version_of(payload), &mut maker);
     let value = value.map_err(|fault| {
@@ -359,6 +355,7 @@ fn check(args: &Args<'_>, limits: &Limits) -> Result<(), CommandError> {
         limits: &limits.values,
         seed: HashSeed(0),
         now: UnixMillis::default(),
+        shapes: None,
     };
     let value = payload::read_version(bytes, version, &mut maker);
     value.map(drop).map_err(|_| BAD_VALUE)

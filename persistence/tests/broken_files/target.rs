@@ -233,6 +233,7 @@ fn read_value(bytes: &[u8]) -> Option<Value> {
         limits: &limits,
         seed: HashSeed(7),
         now: NOW,
+        shapes: None,
     };
     let value = payload::read(bytes, &mut maker).ok()?;
     let written = payload::dump(value.as_ref(), Version::NEWEST, true);

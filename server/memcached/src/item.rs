@@ -6,14 +6,14 @@
 use engine::command::error::CommandError;
 use engine::effect::event::Event;
 use engine::keyspace::entry::Entry;
-use engine::packed::element::Element;
 use engine::packed::listpack::Listpack;
+use engine::packed::text::Text;
 use engine::shard::cas::Token;
 use engine::shard::clock::LifetimeStart;
 use engine::shard::context::{ShardContext, Ttl};
 use engine::time::UnixMillis;
 use engine::value::collection::Collection;
-use engine::value::hash::{Hash, Rules};
+use engine::value::hash::Hash;
 use engine::value::string::StringRef;
 use engine::value::{NewValue, Value, ValueRef};
 use persistence::rdb::format::Version;
@@ -45,7 +45,7 @@ impl Mark {
         }
     }
 
-    fn of(field: Element<'_>) -> Option<Mark> {
+    fn of(field: Text<'_>) -> Option<Mark> {
         [Mark::Stale, Mark::Placeholder]
             .into_iter()
             .find(|mark| field.with_bytes(|letter| letter == mark.letter()))
@@ -54,7 +54,7 @@ impl Mark {
 
 #[derive(Clone, Copy)]
 pub(super) struct Item<'a> {
-    pub(super) data: Element<'a>,
+    pub(super) data: Text<'a>,
     pub(super) flags: u32,
     pub(super) mark: Option<Mark>,
     pub(super) expiry: Option<UnixMillis>,
@@ -77,9 +77,9 @@ impl<'a> Item<'a> {
             _ => None,
         };
         let found = match entry.value() {
-            ValueRef::String(StringRef::Int(number)) => Some((Element::Int(number), 0)),
+            ValueRef::String(StringRef::Int(number)) => Some((Text::Int(number), 0)),
             ValueRef::String(StringRef::Embedded(bytes) | StringRef::Raw(bytes)) => {
-                Some((Element::Bytes(bytes), 0))
+                Some((Text::Bytes(bytes), 0))
             }
             ValueRef::Hash(hash) if hash.len() == 2 || mark.is_some() => {
                 let flags = hash
@@ -134,15 +134,7 @@ pub(super) fn put(
         pack.push_back(&b"m"[..]);
         pack.push_back(mark.letter());
     }
-    let (now, limits) = (context.now(), &context.limits().values.clone());
-    let hash = Hash::from_listpack(
-        pack,
-        &mut Rules {
-            now,
-            limits,
-            seed: context.seed(),
-        },
-    );
+    let hash = Hash::from_listpack(pack, &mut context.hash_rules());
     let value = Value::Hash(Box::new(hash.expect("the fields differ")));
     if context.log().is_read {
         let payload = payload::dump(value.as_ref(), Version::V10, false);

@@ -1,7 +1,7 @@
 //! Runs a request on its shard. The reply is a bulk string with memcached's bytes.
 
 use engine::command::error::CommandError;
-use engine::packed::element::Element;
+use engine::packed::text::Text;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::access::idle_millis;
 use engine::shard::cas::Token;
@@ -48,7 +48,7 @@ fn append(line: &mut Vec<u8>, prefix: &str, number: impl itoa::Integer) {
     line.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
 }
 
-fn write(reply: &mut ReplyWriter<'_>, line: &[u8], data: Option<Element<'_>>) {
+fn write(reply: &mut ReplyWriter<'_>, line: &[u8], data: Option<Text<'_>>) {
     reply.bulk_header(line.len() + 2 + data.map_or(0, |data| data.len() + 2));
     reply.raw(line);
     if let Some(data) = data {
@@ -183,7 +183,7 @@ impl Execution<'_, '_, '_> {
         } else {
             self.context.read(key)
         };
-        let data = entry.map_or(Ok(Element::Bytes(b"")), |entry| {
+        let data = entry.map_or(Ok(Text::Bytes(b"")), |entry| {
             Item::of(entry, now).map(|item| item.data)
         })?;
         write(self.reply, &line, has_value.then_some(data));
@@ -365,9 +365,7 @@ impl Execution<'_, '_, '_> {
         write(
             self.reply,
             &line,
-            request
-                .has(b'v')
-                .then_some(Element::Bytes(digits.as_bytes())),
+            request.has(b'v').then_some(Text::Bytes(digits.as_bytes())),
         );
         Ok(())
     }

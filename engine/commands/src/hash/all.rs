@@ -1,12 +1,12 @@
 //! HGETALL, HKEYS and HVALS.
 
-use crate::element::reply_element;
+use crate::element::reply_text;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route};
 use engine::command::spec::{Argument, Arity, Command, Docs, Run};
-use engine::packed::element::Element;
+use engine::packed::text::Text;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::value::hash::Hash;
@@ -20,8 +20,8 @@ pub(super) const HGETALL: Command = Command {
     run: Run::OneShard(|context, args, reply| {
         let open: Open = |reply, fields| reply.map(fields);
         list(context, args, reply, open, |reply, name, value| {
-            reply_element(reply, name);
-            reply_element(reply, value);
+            reply_text(reply, name);
+            reply_text(reply, value);
         })
     }),
     ..super::get::HGET
@@ -32,7 +32,7 @@ pub(super) const HKEYS: Command = Command {
     docs: docs("Returns all field names of a hash"),
     run: Run::OneShard(|context, args, reply| {
         list(context, args, reply, ARRAY, |reply, name, _| {
-            reply_element(reply, name)
+            reply_text(reply, name)
         })
     }),
     ..HGETALL
@@ -43,7 +43,7 @@ pub(super) const HVALS: Command = Command {
     docs: docs("Returns all values of a hash"),
     run: Run::OneShard(|context, args, reply| {
         list(context, args, reply, ARRAY, |reply, _, value| {
-            reply_element(reply, value)
+            reply_text(reply, value)
         })
     }),
     ..HGETALL
@@ -66,7 +66,7 @@ fn list(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
     open: Open,
-    show: impl Fn(&mut ReplyWriter<'_>, Element<'_>, Element<'_>),
+    show: impl Fn(&mut ReplyWriter<'_>, Text<'_>, Text<'_>),
 ) -> Result<(), CommandError> {
     let now = context.due_by();
     let hash = context.read_as::<Hash>(args.at(1))?;

@@ -1,6 +1,6 @@
 //! HGET, HMGET, HSTRLEN, HEXISTS and HLEN.
 
-use crate::element::reply_value;
+use crate::element::reply_field;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -87,7 +87,7 @@ fn hget(
 ) -> Result<(), CommandError> {
     let now = context.due_by();
     let hash = context.read_as::<Hash>(args.at(1))?;
-    reply_value(reply, hash.and_then(|hash| hash.get(args.at(2), now)));
+    reply_field(reply, hash.and_then(|hash| hash.get(args.at(2), now)));
     Ok(())
 }
 
@@ -102,7 +102,7 @@ fn hmget(
     let mut lookup = hash.map(|hash| hash.lookup(args.len() - 2, now));
     for name in args.skip(2).iter() {
         let field = lookup.as_mut().and_then(|get| get(name));
-        reply_value(reply, field.map(|(value, _)| value));
+        reply_field(reply, field.map(|(value, _)| value));
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use super::delete;
 use super::fields::{FIELDS, names, type_first};
-use crate::element::reply_value;
+use crate::element::reply_field;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Needs, Route, WriteEffect};
@@ -43,7 +43,7 @@ fn hgetdel(
     let now = hash.due_by();
     let mut deleted = Vec::new();
     for name in names.iter() {
-        reply_value(reply, hash.get(name, now));
+        reply_field(reply, hash.get(name, now));
         if hash.remove(name, now) {
             deleted.push(name);
         }

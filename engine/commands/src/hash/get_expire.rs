@@ -3,7 +3,7 @@
 use super::expire::settle;
 use super::fields::{FIELDS, among_options, count_for, type_first};
 use super::persist;
-use crate::element::reply_value;
+use crate::element::reply_field;
 use crate::generic::expiration::EXPIRES_OR_PERSISTS;
 use crate::string::expiry_option::ExpiryUnit;
 use engine::command::args::Args;
@@ -83,8 +83,9 @@ fn hgetex(
     reply.array(names.len());
     hash.keep_fields(names.iter());
     let (mut done, now) = (Vec::with_capacity(names.len()), hash.due_by());
-    hash.change_all(names.iter(), now, |name, found| {
-        reply_value(reply, found.map(|(value, _)| value));
+    let (fields, mut rules) = hash.with_hash_rules();
+    fields.change_all(names.iter(), &mut rules, |name, found| {
+        reply_field(reply, found.map(|(value, _)| value));
         let fate = match (change, found) {
             (Change::Persist, Some((_, Some(_)))) => Fate::Expires(None),
             (Change::At(at), Some(_)) if at <= now => Fate::Removed,

@@ -17,7 +17,7 @@ use engine::shard::context::ShardContext;
 use engine::shard::parcel::Parcel;
 use engine::value::Type;
 use engine::value::collection::Variant;
-use engine::value::hash::{Hash, NewExpiry, Rules};
+use engine::value::hash::{Hash, NewExpiry};
 
 const SINCE: &str = "8.10.0";
 const FIELDSET: Argument = Argument::new("fieldset-name", ArgumentKind::String);
@@ -167,13 +167,9 @@ fn set(
     let pairs = fields
         .iter()
         .map(|(name, position)| (*name, values.at(*position)));
-    let mut rules = Rules {
-        now: context.due_by(),
-        limits: &context.limits().values,
-        seed: context.seed(),
-    };
+    let mut rules = context.hash_rules();
     let mut hash = Box::new(Hash::default());
-    hash.expect(fields.len(), &mut rules);
+    hash.expect(fields.len(), &rules);
     hash.set_all(pairs.clone(), NewExpiry::Clear, &mut rules);
     context.install(
         key,

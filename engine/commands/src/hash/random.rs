@@ -1,13 +1,13 @@
 //! HRANDFIELD: returns random fields.
 
 use crate::counts::RandomCount;
-use crate::element::reply_element;
+use crate::element::reply_text;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use engine::packed::element::Element;
+use engine::packed::text::Text;
 use engine::random::Random;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::context::ShardContext;
@@ -60,7 +60,7 @@ fn hrandfield(
         (None, None) => reply.null(),
         (None, Some(_)) => reply.array(0),
         (Some((hash, _)), None) => match hash.random(now, &mut random) {
-            Some((name, _)) => reply_element(reply, name),
+            Some((name, _)) => reply_text(reply, name),
             None => reply.null(),
         },
         (Some((hash, len)), Some(RandomCount { count, with_values })) => {
@@ -103,13 +103,13 @@ impl FieldWriter<'_, '_> {
         self.reply.array(fields as usize * parts);
     }
 
-    fn show(&mut self, (name, value): (Element<'_>, Element<'_>)) {
+    fn show(&mut self, (name, value): (Text<'_>, Text<'_>)) {
         if self.with_values && self.reply.protocol() == Protocol::Resp3 {
             self.reply.array(2);
         }
-        reply_element(self.reply, name);
+        reply_text(self.reply, name);
         if self.with_values {
-            reply_element(self.reply, value);
+            reply_text(self.reply, value);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Changes of fields under the limits of the shard.
 
 use engine::shard::guard::Guard;
-use engine::value::hash::{Hash, NewExpiry, Rules};
+use engine::value::hash::{Hash, NewExpiry};
 
 /// Sets a field of the open hash. Returns true if the field is new.
 #[inline]
@@ -11,15 +11,6 @@ pub(super) fn set_field(
     value: &[u8],
     expiry: NewExpiry,
 ) -> bool {
-    let (hash, mut rules) = with_rules(hash);
+    let (hash, mut rules) = hash.with_hash_rules();
     hash.set(name, value, expiry, &mut rules)
-}
-
-/// The open hash, and the rules for changing it: the time, the limits and the seed.
-#[inline]
-pub(super) fn with_rules<'g>(hash: &'g mut Guard<'_, Hash>) -> (&'g mut Hash, Rules<'g>) {
-    let (now, seed) = (hash.due_by(), hash.seed());
-    let (hash, limits, _) = hash.parts();
-    let rules = Rules { now, limits, seed };
-    (hash, rules)
 }

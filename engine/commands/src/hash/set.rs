@@ -1,6 +1,6 @@
 //! HSET, HMSET and HSETNX. A field that is overwritten loses its expiry.
 
-use super::rules::{set_field, with_rules};
+use super::rules::set_field;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -95,8 +95,8 @@ pub(crate) fn set_pairs(
         (2..args.len()).step_by(2).map(|at| args.at(at)),
     )?;
     hash.keep_fields(args.skip(2).iter().step_by(2));
-    let (fields, mut rules) = with_rules(&mut hash);
-    fields.expect(args.len() / 2 - 1, &mut rules);
+    let (fields, mut rules) = hash.with_hash_rules();
+    fields.expect(args.len() / 2 - 1, &rules);
     let new = fields.set_all(args.skip(2).pairs(), NewExpiry::Clear, &mut rules);
     hash.counts(args.len() / 2 - 1);
     hash.commit_fields(EVENT, || args.skip(2).iter().step_by(2));

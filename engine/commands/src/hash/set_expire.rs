@@ -4,7 +4,6 @@ use super::delete;
 use super::expire;
 use super::fields::{among_options, count_for};
 use super::lifetime::log_text;
-use super::rules::with_rules;
 use crate::generic::expiration::EXPIRES_OR_KEEPS;
 use crate::string::expiry_option::ExpiryUnit;
 use engine::command::args::Args;
@@ -152,7 +151,7 @@ fn hsetex(
     reply.integer(1);
     hash.keep_fields(options.pairs.iter().step_by(2));
     let has_passed = matches!(options.expiry, NewExpiry::At(at) if at <= hash.due_by());
-    let (fields, mut rules) = with_rules(&mut hash);
+    let (fields, mut rules) = hash.with_hash_rules();
     fields.set_all(
         options.pairs.pairs(),
         if has_passed {

@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 
 use super::debug_flags::DEBUG_FLAGS;
+use std::borrow::Cow;
+
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Acl;
@@ -42,16 +44,16 @@ fn show(
 ) -> Result<(), CommandError> {
     let entry = context.peek(args.at(2)).ok_or(CommandError::NO_SUCH_KEY)?;
     let pack = listpack(entry.value()).ok_or(NO_LISTPACK)?;
-    reply.verbatim("txt", describe(pack).as_bytes());
+    reply.verbatim("txt", describe(&pack).as_bytes());
     Ok(())
 }
 
-fn listpack(value: ValueRef<'_>) -> Option<&Listpack> {
+fn listpack(value: ValueRef<'_>) -> Option<Cow<'_, Listpack>> {
     match value {
-        ValueRef::List(list) => list.listpack(),
+        ValueRef::List(list) => list.listpack().map(Cow::Borrowed),
         ValueRef::Hash(hash) => hash.listpack(),
-        ValueRef::Set(set) => set.listpack(),
-        ValueRef::SortedSet(set) => set.listpack(),
+        ValueRef::Set(set) => set.listpack().map(Cow::Borrowed),
+        ValueRef::SortedSet(set) => set.listpack().map(Cow::Borrowed),
         ValueRef::String(_)
         | ValueRef::Stream(_)
         | ValueRef::Json(_)

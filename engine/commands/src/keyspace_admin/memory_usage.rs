@@ -9,6 +9,7 @@ use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
+use engine::value::ValueRef;
 
 pub(super) const USAGE: Command = Command {
     head: Head::read("usage", Needs::Value, Route::ByKey),
@@ -40,7 +41,10 @@ fn usage(
 ) -> Result<(), CommandError> {
     check_options(args)?;
     match context.peek_outline(args.at(2)) {
-        Some(entry) => reply.count(entry.allocated()),
+        Some(entry) => reply.count(match entry.hot_value() {
+            Some(ValueRef::Hash(hash)) => entry.allocated() + hash.shared_bytes(),
+            _ => entry.allocated(),
+        }),
         None => reply.null(),
     }
     Ok(())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use search::schema::{Addition, Index};
 
 use super::{INDEX, Use, check_access, docs, row, text};
-use crate::element::reply_element;
+use crate::element::reply_text;
 use crate::hash::set_pairs;
 use engine::command::error::{CommandError, CommandResult};
 use engine::command::flags::Flags;
@@ -13,6 +13,7 @@ use engine::command::head::{Head, Needs, Route, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Run};
 use engine::effect::event::Event;
+use engine::packed::text::Text;
 use engine::resp::args::Args;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
@@ -190,12 +191,12 @@ fn get(
     };
     let mut fields = Vec::from_iter(hash.iter(now));
     for special in index.definition.special_fields() {
-        fields.retain(|(name, _)| !name.is(special));
+        fields.retain(|(name, _)| *name != Text::Bytes(special));
     }
     reply.array(2 * fields.len());
     for (name, value) in fields {
-        reply_element(reply, name);
-        reply_element(reply, value);
+        reply_text(reply, name);
+        reply_text(reply, value);
     }
     Ok(())
 }

@@ -113,6 +113,7 @@ fn copy_some(value: ValueMut<'_>, copy: &mut Value) -> bool {
                 now: UnixMillis(0),
                 limits: &limits,
                 seed: HashSeed(1),
+                shapes: None,
             };
             let expiry = expiry.map_or(NewExpiry::Clear, NewExpiry::At);
             let (name, value) = (name.to_vec(), value.to_vec());

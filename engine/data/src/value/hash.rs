@@ -1,8 +1,9 @@
 //! A hash: fields with values, some of which expire.
 //!
-//! There are three forms. Small hashes are listpacks of pairs (`packed`) or, after a field was given an expiry, of
-//! triples (`timed`). Large ones are tables (`field_table`). A hash becomes large by the rules of
-//! `hash-max-listpack-entries` and `hash-max-listpack-value`, and never becomes small again.
+//! There are three forms. A small hash is one allocation, without the names that it shares with other hashes (`packed`). After a
+//! field was given an expiry it is a listpack of triples (`timed`). Large hashes are tables (`field_table`). A hash gets the encoding
+//! "hashtable" by the rules of `hash-max-listpack-entries` and `hash-max-listpack-value`, and keeps it. But it stays packed with a few long
+//! values, as a table would take several times its memory.
 //!
 //! Invariant: a read at the time `now` returns no field whose expiry is at or before `now`. Expired fields stay in
 //! memory until [`Hash::expire_some`] removes them. Meanwhile they are hidden, and setting such a field counts as
@@ -16,14 +17,21 @@ mod many;
 mod model;
 mod packed;
 mod past;
+mod shape;
+mod shapes;
+#[cfg(test)]
+mod sharing_tests;
 mod stored;
 mod timed;
+
+use std::borrow::Cow;
 
 use super::collection::Collection;
 use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::packed::element::Element;
-use crate::packed::listpack::Listpack;
+use crate::packed::listpack::{Listpack, has_room_for_ambiguous, is_ambiguous};
+use crate::packed::text::Text;
 use crate::random::Random;
 use crate::table::HashSeed;
 use crate::table::iter;
@@ -35,11 +43,22 @@ use crate::value::Encoding;
 use field::{Field, FieldRef};
 use field_table::FieldTable;
 pub use many::{Fate, Found};
-use packed::Pairs;
+use packed::{Added, Packed, Pairs};
+pub use shapes::Shapes;
 use timed::{Timed, Triples};
 
-/// A packed field has up to three elements, and each takes at most ten bytes more than its text.
+/// A field in a listpack has three elements, and each takes at most ten bytes more than its text.
 const FIELD_FRAME_BYTES: usize = 30;
+
+/// True if a hash with the encoding "hashtable" stays packed with this number of fields and bytes. The allocator's rounding of the one
+/// block then costs less than a table, and a search or a copy is still brief.
+#[inline]
+fn suits_wide(fields: usize, bytes: usize) -> bool {
+    const MAX_FIELDS: usize = 128;
+    const MAX_BYTES: usize = 1536;
+    const MORE_BYTES_PER_FIELD: usize = 48;
+    fields <= MAX_FIELDS && bytes <= MAX_BYTES + MORE_BYTES_PER_FIELD * fields
+}
 
 /// Hash value.
 #[derive(Clone, Debug, Default)]
@@ -49,18 +68,18 @@ pub struct Hash {
 
 #[derive(Clone, Debug)]
 enum Form {
-    Packed(Listpack),
+    Packed(Packed),
     Timed(ThinBox<Timed>),
     Table(ThinBox<FieldTable>),
 }
 
 impl Default for Form {
     fn default() -> Form {
-        Form::Packed(Listpack::new())
+        Form::Packed(Packed::new())
     }
 }
 
-/// Time, limits and seed for a change of a hash.
+/// Time, limits, seed and shapes for a change of a hash.
 pub struct Rules<'a> {
     /// Current time. Fields with an expiry at or before it do not exist any more.
     pub now: UnixMillis,
@@ -68,6 +87,8 @@ pub struct Rules<'a> {
     pub limits: &'a Limits,
     /// The server's seed, so that a scan survives the replacement of the hash.
     pub seed: HashSeed,
+    /// Those of the hash's database. Without them, a hash stores its new names itself.
+    pub shapes: Option<&'a mut Shapes>,
 }
 
 /// Effect of setting a field's value on the field's expiry.
@@ -109,25 +130,21 @@ impl Hash {
 
     /// Returns the value of a field.
     #[inline]
-    pub fn get(&self, name: &[u8], now: UnixMillis) -> Option<Element<'_>> {
+    pub fn get(&self, name: &[u8], now: UnixMillis) -> Option<Text<'_>> {
         match &self.form {
-            Form::Packed(pack) => packed::get(pack, name),
+            Form::Packed(packed) => packed.get(name),
             _ => self.get_timed(name, now).map(|(value, _)| value),
         }
     }
 
     /// Returns the value of a field and its expiry, if it has one.
-    pub fn get_timed(
-        &self,
-        name: &[u8],
-        now: UnixMillis,
-    ) -> Option<(Element<'_>, Option<UnixMillis>)> {
+    pub fn get_timed(&self, name: &[u8], now: UnixMillis) -> Found<'_> {
         let found = match &self.form {
-            Form::Packed(pack) => packed::get(pack, name).map(|value| (value, None)),
-            Form::Timed(timed) => timed.get(name),
+            Form::Packed(packed) => packed.get(name).map(|value| (value, None)),
+            Form::Timed(timed) => timed.get(name).map(|(value, at)| (value.into(), at)),
             Form::Table(table) => {
                 let field = table.get(name);
-                field.map(|field| (Element::Bytes(field.value()), field.expiry()))
+                field.map(|field| (Text::Bytes(field.value()), field.expiry()))
             }
         };
         found.filter(|(_, expiry)| is_alive(*expiry, now))
@@ -142,43 +159,94 @@ impl Hash {
         expiry: NewExpiry,
         rules: &mut Rules<'_>,
     ) -> bool {
-        self.prepare(name, value, expiry, rules);
-        let is_new = match &mut self.form {
-            Form::Packed(pack) => packed::set(pack, name, value),
-            Form::Timed(timed) => timed.set(name, value, expiry, rules.now),
-            Form::Table(table) => table.set(name, value, expiry, rules.now),
-        };
-        if is_new && self.len() as u64 > rules.limits.hash_max_listpack_entries {
-            self.grow(rules);
+        self.set_singly([(name, value)].into_iter(), expiry, rules) == 1
+    }
+
+    /// Sets one field after the other. Returns the number of new ones.
+    #[inline(always)]
+    fn set_singly<'n>(
+        &mut self,
+        pairs: impl Iterator<Item = (&'n [u8], &'n [u8])>,
+        expiry: NewExpiry,
+        rules: &mut Rules<'_>,
+    ) -> usize {
+        let mut added = Added::default();
+        for (name, value) in pairs {
+            self.set_field(name, value, expiry, rules, &mut added);
         }
-        is_new
+        if let (Form::Packed(packed), Some(shapes)) = (&mut self.form, &mut rules.shapes) {
+            packed.share_added(added, shapes, rules.seed);
+        }
+        added.fields
+    }
+
+    #[inline]
+    fn set_field(
+        &mut self,
+        name: &[u8],
+        value: &[u8],
+        expiry: NewExpiry,
+        rules: &Rules<'_>,
+        added: &mut Added,
+    ) {
+        self.prepare(name, value, expiry, rules);
+        let former = added.fields;
+        match &mut self.form {
+            Form::Packed(packed) => {
+                packed.set(name, value, added);
+                if packed.is_wide() && !suits_wide(packed.len(), packed.bytes().len()) {
+                    self.grow(rules.seed);
+                }
+            }
+            Form::Timed(timed) => {
+                added.fields += usize::from(timed.set(name, value, expiry, rules.now));
+            }
+            Form::Table(table) => {
+                added.fields += usize::from(table.set(name, value, expiry, rules.now));
+                return;
+            }
+        }
+        if added.fields > former {
+            self.expect(self.len(), rules);
+        }
     }
 
     /// Converts the hash to the form that a change requires.
     #[inline]
-    fn prepare(&mut self, name: &[u8], value: &[u8], expiry: NewExpiry, rules: &mut Rules<'_>) {
-        let pack = match &self.form {
-            Form::Packed(pack) => pack,
-            Form::Timed(timed) => &timed.pack,
+    fn prepare(&mut self, name: &[u8], value: &[u8], expiry: NewExpiry, rules: &Rules<'_>) {
+        let is_long = name.len().max(value.len()) as u64 > rules.limits.hash_max_listpack_value;
+        let bytes = name.len() + value.len();
+        let fits = match &mut self.form {
+            Form::Packed(packed) if is_long => {
+                packed.set_wide(true);
+                suits_wide(packed.len() + 1, bytes)
+            }
+            Form::Packed(packed) => {
+                Packed::can_hold(packed.len() + 1, packed.bytes().len() + bytes)
+            }
+            Form::Timed(timed) => !is_long && timed.pack.would_fit(bytes + FIELD_FRAME_BYTES),
             Form::Table(_) => return,
         };
-        let longest = name.len().max(value.len()) as u64;
-
-        let fits = pack.would_fit(name.len() + value.len() + FIELD_FRAME_BYTES);
-        if longest > rules.limits.hash_max_listpack_value || !fits {
-            self.grow(rules);
+        if !fits {
+            self.grow(rules.seed);
         } else if matches!(expiry, NewExpiry::At(_)) {
-            self.make_timed();
+            self.make_timed(rules.seed);
         }
     }
 
     /// Sets or clears the expiry of a field. Returns true if the field exists.
-    pub fn set_expiry(&mut self, name: &[u8], expiry: Option<UnixMillis>, now: UnixMillis) -> bool {
+    pub fn set_expiry(
+        &mut self,
+        name: &[u8],
+        expiry: Option<UnixMillis>,
+        rules: &Rules<'_>,
+    ) -> bool {
+        let Rules { now, seed, .. } = *rules;
         if self.get(name, now).is_none() {
             return false;
         }
         if expiry.is_some() {
-            self.make_timed();
+            self.make_timed(seed);
         }
         match &mut self.form {
             Form::Packed(_) => true,
@@ -190,7 +258,7 @@ impl Hash {
     /// Removes a field. Returns true if it existed. An expired field is left for [`Hash::expire_some`].
     pub fn remove(&mut self, name: &[u8], now: UnixMillis) -> bool {
         match &mut self.form {
-            Form::Packed(pack) => packed::remove(pack, name),
+            Form::Packed(packed) => packed.remove(name),
             Form::Timed(timed) => timed.remove(name, now),
             Form::Table(table) => table.remove(name, now),
         }
@@ -199,7 +267,7 @@ impl Hash {
     /// Iterates over the fields that exist at `now`, in no particular order.
     pub fn iter(&self, now: UnixMillis) -> Fields<'_> {
         let walk = match &self.form {
-            Form::Packed(pack) => Walk::Packed(Pairs(pack.iter())),
+            Form::Packed(packed) => Walk::Packed(packed.iter()),
             Form::Timed(timed) => Walk::Timed(timed.iter()),
             Form::Table(table) => Walk::Table(table.iter()),
         };
@@ -212,9 +280,9 @@ impl Hash {
         visit: &mut dyn FnMut(Element<'_>, Element<'_>, Option<UnixMillis>),
     ) {
         match &self.form {
-            Form::Packed(pack) => {
-                Pairs(pack.iter()).for_each(|(name, value)| visit(name, value, None))
-            }
+            Form::Packed(packed) => packed.iter().for_each(|(name, value)| {
+                name.with_element(|name| value.with_element(|value| visit(name, value, None)))
+            }),
             Form::Timed(timed) => timed
                 .iter()
                 .for_each(|(name, value, expiry)| visit(name, value, expiry)),
@@ -235,7 +303,11 @@ impl Hash {
         visit: &mut dyn FnMut(Element<'_>, Element<'_>),
     ) -> u64 {
         let Form::Table(table) = &self.form else {
-            self.iter(now).for_each(|(name, value)| visit(name, value));
+            self.for_each_timed(&mut |name, value, expiry| {
+                if is_alive(expiry, now) {
+                    visit(name, value);
+                }
+            });
             return 0;
         };
         table.scan(cursor, count, |field| {
@@ -252,17 +324,13 @@ impl Hash {
     }
 
     /// Returns a random field. All fields are equally likely.
-    pub fn random(
-        &self,
-        now: UnixMillis,
-        random: &mut Random,
-    ) -> Option<(Element<'_>, Element<'_>)> {
+    pub fn random(&self, now: UnixMillis, random: &mut Random) -> Option<(Text<'_>, Text<'_>)> {
         const TRIES: usize = 100;
         if let Form::Table(table) = &self.form {
             let mut tries = (0..TRIES).map_while(|_| table.random(random));
             let alive = tries.find(|field| is_alive(field.expiry(), now));
             if alive.is_some() {
-                return alive.map(pair);
+                return alive.map(pair).map(texts);
             }
         }
         let live = self.live_len(now) as u64;
@@ -325,39 +393,73 @@ impl Hash {
         }
     }
 
-    /// Returns the listpack of a small hash. It contains triples if the encoding is "listpackex", else pairs.
-    pub fn listpack(&self) -> Option<&Listpack> {
+    /// Returns the listpack that Redis would have. It contains triples if the encoding is "listpackex", else pairs.
+    pub fn listpack(&self) -> Option<Cow<'_, Listpack>> {
         match &self.form {
-            Form::Packed(pack) => Some(pack),
-            Form::Timed(timed) => Some(&timed.pack),
+            Form::Packed(packed) if !packed.is_wide() => Some(Cow::Owned(packed.to_listpack())),
+            Form::Timed(timed) => Some(Cow::Borrowed(&timed.pack)),
+            Form::Packed(_) | Form::Table(_) => None,
+        }
+    }
+
+    /// True if the hash has a [listpack](Hash::listpack) that [is ambiguous](Listpack::is_ambiguous).
+    pub fn is_ambiguous(&self) -> bool {
+        match &self.form {
+            Form::Packed(packed) => {
+                has_room_for_ambiguous(packed.bytes().len())
+                    && (packed.iter())
+                        .any(|(name, value)| is_ambiguous(name.len()) || is_ambiguous(value.len()))
+            }
+            Form::Timed(timed) => timed.pack.is_ambiguous(),
+            Form::Table(_) => false,
+        }
+    }
+
+    /// The bytes in which the fields are stored, unless the hash is a table. They show whether compression would pay.
+    pub fn packed_bytes(&self) -> Option<&[u8]> {
+        match &self.form {
+            Form::Packed(packed) => Some(packed.bytes()),
+            Form::Timed(timed) => Some(timed.pack.bytes()),
             Form::Table(_) => None,
         }
     }
 
-    fn make_timed(&mut self) {
-        if let Form::Packed(pack) = &self.form {
-            self.form = Form::Timed(ThinBox::new(Timed::from_pairs(pack)));
+    /// The hash's part of the memory of the names that it shares, in bytes. It changes with other hashes, so
+    /// [`Collection::allocated`] leaves it out.
+    pub fn shared_bytes(&self) -> usize {
+        match &self.form {
+            Form::Packed(packed) => packed.share_of_shape(),
+            Form::Timed(_) | Form::Table(_) => 0,
+        }
+    }
+
+    /// Lets a hash that was made without [`Rules::shapes`] share its names.
+    pub(crate) fn share_names(&mut self, shapes: &mut Shapes, seed: HashSeed) {
+        if let Form::Packed(packed) = &mut self.form {
+            packed.share(shapes, seed);
+        }
+    }
+
+    /// Converts the hash to a form that can hold expiries.
+    fn make_timed(&mut self, seed: HashSeed) {
+        match &self.form {
+            Form::Packed(packed) if packed.is_wide() => self.grow(seed),
+            Form::Packed(packed) => self.form = Form::Timed(ThinBox::new(Timed::of(packed))),
+            Form::Timed(_) | Form::Table(_) => {}
         }
     }
 
     /// Converts the hash to a table.
     #[cold]
-    fn grow(&mut self, rules: &mut Rules<'_>) {
-        let mut table = FieldTable::new(rules.seed);
-        match &self.form {
-            Form::Packed(pack) => Pairs(pack.iter()).for_each(|(name, value)| {
-                name.with_bytes(|name| value.with_bytes(|value| table.add(name, value, None)));
-            }),
-            Form::Timed(timed) => {
-                table.set_alarm(timed.alarm);
-                timed.iter().for_each(|(name, value, expiry)| {
-                    name.with_bytes(|name| {
-                        value.with_bytes(|value| table.add(name, value, expiry));
-                    });
-                });
-            }
-            Form::Table(_) => return,
+    fn grow(&mut self, seed: HashSeed) {
+        if self.is_table() {
+            return;
         }
+        let mut table = FieldTable::new(seed);
+        table.set_alarm(self.alarm());
+        self.for_each_timed(&mut |name, value, expiry| {
+            name.with_bytes(|name| value.with_bytes(|value| table.add(name, value, expiry)));
+        });
         self.form = Form::Table(ThinBox::new(table));
     }
 }
@@ -377,21 +479,15 @@ impl Collection for Hash {
     #[inline(always)]
     fn len(&self) -> usize {
         match &self.form {
-            Form::Packed(pack) => pack.len() / 2,
+            Form::Packed(packed) => packed.len(),
             Form::Timed(timed) => timed.len(),
             Form::Table(table) => table.len(),
         }
     }
 
-    fn is_empty(&self) -> bool {
-        match &self.form {
-            Form::Packed(pack) => pack.is_empty(),
-            _ => self.len() == 0,
-        }
-    }
-
     fn encoding(&self) -> Encoding {
         match &self.form {
+            Form::Packed(packed) if packed.is_wide() => Encoding::Hashtable,
             Form::Packed(_) => Encoding::Listpack,
             Form::Timed(_) => Encoding::ListpackEx,
             Form::Table(_) => Encoding::Hashtable,
@@ -400,7 +496,7 @@ impl Collection for Hash {
 
     fn allocated(&self) -> usize {
         match &self.form {
-            Form::Packed(pack) => pack.allocated(),
+            Form::Packed(packed) => packed.allocated(),
             Form::Timed(timed) => size_class(size_of::<Timed>()) + timed.pack.allocated(),
             Form::Table(table) => size_class(size_of::<FieldTable>()) + table.allocated(),
         }
@@ -409,7 +505,7 @@ impl Collection for Hash {
     #[inline]
     fn first_address(&self) -> *const u8 {
         match &self.form {
-            Form::Packed(pack) => pack.address(),
+            Form::Packed(packed) => packed.address(),
             Form::Timed(timed) => timed.pointer().cast(),
             Form::Table(table) => table.pointer().cast(),
         }
@@ -424,7 +520,10 @@ impl Collection for Hash {
 
     fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
         match &mut self.form {
-            Form::Packed(pack) => pack.defrag(mover),
+            Form::Packed(packed) => {
+                packed.defrag(mover);
+                0
+            }
             Form::Timed(timed) => {
                 timed.defrag_box(mover);
                 timed.pack.defrag(mover)
@@ -462,6 +561,11 @@ fn pair(field: FieldRef<'_>) -> (Element<'_>, Element<'_>) {
     (Element::Bytes(field.name()), Element::Bytes(field.value()))
 }
 
+#[inline]
+fn texts<'a>((name, value): (Element<'a>, Element<'a>)) -> (Text<'a>, Text<'a>) {
+    (name.into(), value.into())
+}
+
 /// Iterator over the fields of a hash.
 pub struct Fields<'a> {
     walk: Walk<'a>,
@@ -475,17 +579,20 @@ enum Walk<'a> {
 }
 
 impl<'a> Iterator for Fields<'a> {
-    type Item = (Element<'a>, Element<'a>);
+    type Item = (Text<'a>, Text<'a>);
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         let now = self.now;
         match &mut self.walk {
             Walk::Packed(pairs) => pairs.next(),
             Walk::Timed(triples) => triples
                 .find(|(.., expiry)| is_alive(*expiry, now))
-                .map(|(name, value, _)| (name, value)),
-            Walk::Table(fields) => fields.find(|field| is_alive(field.expiry(), now)).map(pair),
+                .map(|(name, value, _)| texts((name, value))),
+            Walk::Table(fields) => fields
+                .find(|field| is_alive(field.expiry(), now))
+                .map(pair)
+                .map(texts),
         }
     }
 }

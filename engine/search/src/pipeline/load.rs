@@ -1,5 +1,7 @@
 //! Makes the values of a row: from the index where it has them, and otherwise from the document.
 
+use data::packed::text::Text;
+
 use crate::document::{Document, Found};
 use crate::error::Result;
 use crate::expression::{Matches, Value, number_text, of_ordered_bits};
@@ -140,9 +142,9 @@ impl Loader<'_> {
         let (path, form, field) = match (load, document) {
             (Load::All, Document::Hash(hash, now)) => {
                 let payload = self.definition.payload_path();
-                let fields = hash
-                    .iter(now)
-                    .filter(|(name, _)| payload.is_none_or(|payload| !name.is(payload)));
+                let fields = hash.iter(now).filter(|(name, _)| {
+                    payload.is_none_or(|payload| *name != Text::Bytes(payload))
+                });
                 return Ok(Value::List(
                     fields
                         .flat_map(|(name, value)| [name, value])

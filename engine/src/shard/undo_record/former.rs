@@ -137,6 +137,7 @@ impl Former {
                     now: EVER,
                     limits,
                     seed,
+                    shapes: None,
                 };
                 hash.set(&stored[name], &stored[value], expiry, &mut rules);
             }

@@ -43,6 +43,7 @@ fn read_body(body: &[u8]) -> Result<Value, Fault> {
         limits: &limits,
         seed: SEED,
         now: NOW,
+        shapes: None,
     };
     read(body, &mut maker)
 }
@@ -158,6 +159,7 @@ fn hash(fields: &[(Vec<u8>, Vec<u8>, Option<u16>)]) -> Value {
         now: NOW,
         limits: &limits,
         seed: SEED,
+        shapes: None,
     };
     let mut hash = Hash::default();
     for (name, value, expiry) in fields {

@@ -17,9 +17,7 @@
 use engine::value::Encoding;
 use std::borrow::Cow;
 
-use super::{
-    Fault, FaultKind, Listpack, Maker, Reader, ValueType, Version, Writer, is_portable, listpack,
-};
+use super::{Fault, FaultKind, Listpack, Maker, Reader, ValueType, Version, Writer, listpack};
 use crate::rdb::{ziplist, zipmap};
 use engine::packed::element::Element;
 use engine::time::UnixMillis;
@@ -29,7 +27,7 @@ use engine::value::hash::{Hash, LATEST_EXPIRY, NewExpiry, Rules};
 /// Layout of a hash. If none of its fields expires any more, it is the layout without expiries.
 pub(super) fn layout(hash: &Hash, version: Version) -> ValueType {
     match hash.encoding() {
-        _ if !is_portable(hash.listpack()) => table_layout(hash.next_expiry(), version),
+        _ if hash.is_ambiguous() => table_layout(hash.next_expiry(), version),
         Encoding::Listpack => ValueType::HashListpack,
         Encoding::ListpackEx if hash.has_expiries() && !version.is_valkey() => {
             ValueType::HashListpackEx
@@ -50,10 +48,10 @@ pub(super) fn table_layout(next_expiry: Option<UnixMillis>, version: Version) ->
 pub(super) fn write(hash: &Hash, writer: &mut Writer<'_>) {
     let least = hash.next_expiry().map_or(0, |at| at.0);
     match (layout(hash, writer.version()), hash.listpack()) {
-        (ValueType::HashListpack, Some(pack)) => writer.listpack(pack),
+        (ValueType::HashListpack, Some(pack)) => writer.listpack(&pack),
         (ValueType::HashListpackEx, Some(pack)) => {
             writer.millis(least);
-            writer.listpack(pack);
+            writer.listpack(&pack);
         }
         _ => {
             let least = write_least(hash.next_expiry(), writer);
@@ -132,10 +130,35 @@ pub(super) fn read(
         ValueType::HashValkey => read_fields(reader, &mut rules, |reader| {
             Ok((reader.string()?, reader.string()?, moment(reader)?))
         }),
-        _ => read_fields(reader, &mut rules, |reader| {
-            Ok((reader.string()?, reader.string()?, NewExpiry::Clear))
-        }),
+        _ => read_pairs(reader, &mut rules),
     }
+}
+
+/// Reads fields without expiries. They are set in batches, so that a small hash is packed at once.
+fn read_pairs(reader: &mut Reader<'_>, rules: &mut Rules<'_>) -> Result<Hash, Fault> {
+    const BATCH_FIELDS: usize = 128;
+    /// Compressed values would otherwise be in memory twice.
+    const BATCH_BYTES: usize = 16 << 10;
+    let mut hash = Hash::default();
+    let mut left = reader.count(2)?;
+    hash.expect(left, rules);
+    let mut batch = Vec::with_capacity(left.min(BATCH_FIELDS));
+    while left > 0 {
+        let fault = reader.fault(FaultKind::Duplicate);
+        let mut bytes = 0;
+        while batch.len() < left.min(BATCH_FIELDS) && bytes < BATCH_BYTES {
+            let (name, value) = (reader.string()?, reader.string()?);
+            bytes += name.len() + value.len();
+            batch.push((name, value));
+        }
+        let pairs = batch.iter().map(|(name, value)| (&**name, &**value));
+        if hash.set_all(pairs, NewExpiry::Clear, rules) != batch.len() {
+            return Err(fault);
+        }
+        left -= batch.len();
+        batch.clear();
+    }
+    Ok(hash)
 }
 
 /// Sets the pairs one by one, because a zipmap's values can be too long for a listpack.

@@ -27,7 +27,7 @@ use engine::packed::listpack::Listpack;
 use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::collection::Collection;
-use engine::value::hash::Rules;
+use engine::value::hash::{Rules, Shapes};
 use engine::value::{Type, Value, ValueRef};
 
 /// Parameters for building values.
@@ -38,6 +38,8 @@ pub struct Maker<'a> {
     pub seed: HashSeed,
     /// Current time.
     pub now: UnixMillis,
+    /// The field names that hashes can share, if the database of the values is at hand.
+    pub shapes: Option<&'a mut Shapes>,
 }
 
 impl Maker<'_> {
@@ -47,14 +49,27 @@ impl Maker<'_> {
             limits: &Limits::default(),
             seed: HashSeed(0),
             now: UnixMillis(0),
+            shapes: None,
         })
     }
 
-    fn hash_rules(&self) -> Rules<'_> {
+    fn hash_rules(&mut self) -> Rules<'_> {
         Rules {
             now: self.now,
             limits: self.limits,
             seed: self.seed,
+            shapes: self.shapes.as_deref_mut(),
+        }
+    }
+}
+
+impl<'a> From<Rules<'a>> for Maker<'a> {
+    fn from(rules: Rules<'a>) -> Maker<'a> {
+        Maker {
+            limits: rules.limits,
+            seed: rules.seed,
+            now: rules.now,
+            shapes: rules.shapes,
         }
     }
 }

@@ -197,6 +197,7 @@ fn values_can_be_decoded_before_they_reach_their_shard() {
         limits: &limits,
         seed: shard_two.seed(),
         now: UnixMillis(0),
+        shapes: None,
     };
     loop {
         let mut batch = Batch::default();

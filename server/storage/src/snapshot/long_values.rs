@@ -73,6 +73,7 @@ impl<'scope, 'env> LongValues<'scope, 'env> {
                 limits: &limits,
                 seed,
                 now: storage.loading_time(unix_now()),
+                shapes: None,
             });
             batch
         });

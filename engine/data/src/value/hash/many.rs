@@ -1,20 +1,25 @@
 //! Reads and changes many fields of a hash at once.
 //!
-//! In a listpack each field would take a search, and each new expiry a move of the other bytes. So
+//! In a small hash each field would take a search, and each new expiry a move of the other bytes. So
 //! for many fields it is unpacked, changed, and packed again, with the same result.
 
 use foldhash::{HashMap, HashMapExt};
 
+use super::packed::Packed;
+use super::stored::pack_distinct;
 use super::timed::{Timed, as_expiry};
-use super::{Form, Hash, NewExpiry, Rules, is_alive};
-use crate::packed::element::Element;
-use crate::packed::listpack::{Listpack, MANY_SEARCHES};
+use super::{Form, Hash, NewExpiry, Rules, is_alive, suits_wide};
+use crate::packed::listpack::MANY_SEARCHES;
+use crate::packed::text::Text;
 use crate::thin::ThinBox;
 use crate::time::UnixMillis;
 use crate::value::collection::Collection;
 
 /// The value and the expiry of a field, if it exists.
-pub type Found<'a> = Option<(Element<'a>, Option<UnixMillis>)>;
+pub type Found<'a> = Option<(Text<'a>, Option<UnixMillis>)>;
+
+/// Number of searches in a packed hash from which hashing all names once is cheaper.
+const MANY_PACKED_SEARCHES: usize = 2 * MANY_SEARCHES;
 
 /// The change that a command makes to an existing hash field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,22 +39,24 @@ impl Hash {
         searches: usize,
         now: UnixMillis,
     ) -> impl FnMut(&[u8]) -> Found<'a> {
-        let is_timed = matches!(self.form, Form::Timed(_));
-        let mut finder = self
-            .listpack()
-            .map(|pack| pack.finder(searches, 1 + usize::from(is_timed)));
+        let (mut finder, mut values) = (None, None);
+        match &self.form {
+            Form::Timed(timed) => finder = Some(timed.pack.finder(searches, 2)),
+            Form::Packed(packed) if searches.min(packed.len()) > MANY_PACKED_SEARCHES => {
+                values = Some(HashMap::from_iter(packed.iter()));
+            }
+            Form::Packed(_) | Form::Table(_) => {}
+        }
         move |name| {
+            if let Some(values) = &values {
+                return value_in(values, name).map(|value| (value, None));
+            }
             let Some(finder) = &mut finder else {
                 return self.get_timed(name, now);
             };
             let mut parts = finder.after(name)?;
-            let value = parts.next()?;
-            let expiry = if is_timed {
-                as_expiry(parts.next()?)
-            } else {
-                None
-            };
-            is_alive(expiry, now).then_some((value, expiry))
+            let (value, expiry) = (parts.next()?, as_expiry(parts.next()?));
+            is_alive(expiry, now).then_some((value.into(), expiry))
         }
     }
 
@@ -61,59 +68,79 @@ impl Hash {
         expiry: NewExpiry,
         rules: &mut Rules<'_>,
     ) -> usize {
-        let is_worth_unpacking =
-            self.is_worth_unpacking(pairs.len()) && self.has_room_for(pairs.clone(), rules);
-        let Some(pack) = self.listpack().filter(|_| is_worth_unpacking) else {
-            return pairs
-                .filter(|(name, value)| self.set(name, value, expiry, rules))
-                .count();
-        };
-        let mut unpacked = Unpacked::new(pack, matches!(self.form, Form::Timed(_)), pairs.len());
+        let is_new =
+            matches!(&self.form, Form::Packed(packed) if packed.len() == 0 && !packed.is_wide());
+        if is_new && !matches!(expiry, NewExpiry::At(_)) && self.fill(pairs.clone(), rules) {
+            return pairs.len();
+        }
+        if !self.is_worth_unpacking(pairs.len()) || !self.has_room_for(pairs.clone(), rules) {
+            return self.set_singly(pairs, expiry, rules);
+        }
+        let mut unpacked = Unpacked::new(self, pairs.len());
         let added = pairs
             .filter(|(name, value)| unpacked.set(name, value, expiry, rules.now))
             .count();
-        self.form = unpacked.pack(self.alarm());
+        self.form = unpacked.pack(self.alarm(), rules);
         if added > 0 {
             self.expect(self.len(), rules);
         }
         added
     }
 
+    /// Packs the first fields of a hash at once. Returns false, and changes nothing, if they need a table or a name occurs twice.
+    fn fill<'n>(
+        &mut self,
+        pairs: impl ExactSizeIterator<Item = (&'n [u8], &'n [u8])> + Clone,
+        rules: &mut Rules<'_>,
+    ) -> bool {
+        let (longest, bytes) = lengths(pairs.clone());
+        let is_wide = longest as u64 > rules.limits.hash_max_listpack_value;
+        let fits = pairs.len() as u64 <= rules.limits.hash_max_listpack_entries
+            && Packed::can_hold(pairs.len(), bytes)
+            && (!is_wide || suits_wide(pairs.len(), bytes));
+        let pairs = pairs.map(|(name, value)| (Text::Bytes(name), Text::Bytes(value)));
+        let Some(mut packed) = fits.then(|| pack_distinct(pairs, bytes, rules)).flatten() else {
+            return false;
+        };
+        packed.set_wide(is_wide);
+        self.form = Form::Packed(packed);
+        true
+    }
+
     /// Shows each of the named fields to `decide`, and applies its answer if the field exists.
     pub fn change_all<'n>(
         &mut self,
         names: impl ExactSizeIterator<Item = &'n [u8]>,
-        now: UnixMillis,
+        rules: &mut Rules<'_>,
         mut decide: impl FnMut(&'n [u8], Found<'_>) -> Fate,
     ) {
-        let Some(pack) = self
-            .listpack()
-            .filter(|_| self.is_worth_unpacking(names.len()))
-        else {
+        let now = rules.now;
+        if !self.is_worth_unpacking(names.len()) {
             return names.for_each(|name| match decide(name, self.get_timed(name, now)) {
                 Fate::Stays => {}
                 Fate::Removed => _ = self.remove(name, now),
-                Fate::Expires(expiry) => _ = self.set_expiry(name, expiry, now),
+                Fate::Expires(expiry) => _ = self.set_expiry(name, expiry, rules),
             });
-        };
-        let (mut unpacked, mut has_changed) = (
-            Unpacked::new(pack, matches!(self.form, Form::Timed(_)), 0),
-            false,
-        );
+        }
+        let mut unpacked = Unpacked::new(self, 0);
+        let mut has_changed = false;
         for name in names {
             has_changed |= unpacked.change(name, now, |found| decide(name, found));
         }
         if has_changed {
-            self.form = unpacked.pack(self.alarm());
+            self.form = unpacked.pack(self.alarm(), rules);
         }
     }
 
     #[inline]
     fn is_worth_unpacking(&self, names: usize) -> bool {
-        match self.form {
+        match &self.form {
             // Setting an expiry takes several searches, and setting a value one.
             Form::Timed(_) => names >= MANY_SEARCHES / 2,
-            Form::Packed(_) => names >= MANY_SEARCHES + self.len() / 16,
+            // A wide hash has few fields.
+            Form::Packed(packed) => {
+                names >= MANY_PACKED_SEARCHES + packed.len() / 16 && !packed.is_wide()
+            }
             Form::Table(_) => false,
         }
     }
@@ -125,31 +152,43 @@ impl Hash {
         rules: &Rules<'_>,
     ) -> bool {
         let count = pairs.len();
-        let longest = pairs
-            .map(|(name, value)| name.len().max(value.len()))
-            .max()
-            .unwrap_or(0);
+        let (longest, bytes) = lengths(pairs);
         count as u64 <= rules.limits.hash_max_listpack_entries
             && longest as u64 <= rules.limits.hash_max_listpack_value
-            && self.listpack().is_some_and(|pack| {
-                pack.would_fit(count * (2 * longest + super::FIELD_FRAME_BYTES))
-            })
+            && (self.packed_bytes())
+                .is_some_and(|packed| Packed::can_hold(self.len() + count, packed.len() + bytes))
     }
+}
+
+/// Looks up a name that lives shorter than the map.
+fn value_in<'a: 'n, 'n>(values: &HashMap<Text<'n>, Text<'a>>, name: &'n [u8]) -> Option<Text<'a>> {
+    values.get(&Text::Bytes(name)).copied()
+}
+
+/// Returns the greatest and the total length of names and values.
+#[inline]
+fn lengths<'n>(pairs: impl Iterator<Item = (&'n [u8], &'n [u8])>) -> (usize, usize) {
+    pairs.fold((0, 0), |(longest, total), (name, value)| {
+        (
+            longest.max(name.len()).max(value.len()),
+            total + name.len() + value.len(),
+        )
+    })
 }
 
 /// The fields of a small hash.
 struct Unpacked<'a> {
     fields: Vec<Field<'a>>,
     /// Indices into `fields`.
-    by_name: HashMap<Element<'a>, usize>,
+    by_name: HashMap<Text<'a>, usize>,
     is_timed: bool,
     /// The highest [`Field::turn`].
     turn: usize,
 }
 
 struct Field<'a> {
-    name: Element<'a>,
-    value: Element<'a>,
+    name: Text<'a>,
+    value: Text<'a>,
     expiry: Option<UnixMillis>,
     /// Orders fields with equal expiries: a new or changed one goes after the others.
     turn: usize,
@@ -157,39 +196,40 @@ struct Field<'a> {
 }
 
 impl<'a> Unpacked<'a> {
-    fn new(pack: &'a Listpack, is_timed: bool, more: usize) -> Self {
-        let capacity = (pack.len() / (2 + usize::from(is_timed))).max(more);
-        let (mut fields, mut by_name) = (
-            Vec::with_capacity(capacity),
-            HashMap::with_capacity(capacity),
-        );
-        let mut elements = pack.iter();
-        while let (Some(name), Some(value)) = (elements.next(), elements.next()) {
-            let expiry = if is_timed {
-                elements.next().and_then(as_expiry)
-            } else {
-                None
-            };
-            by_name.insert(name.normalized(), fields.len());
-            fields.push(Field {
+    /// Prepares for `more` fields to be set. Invariant: the hash is no table.
+    fn new(hash: &'a Hash, more: usize) -> Self {
+        let capacity = hash.len().max(more);
+        let mut unpacked = Unpacked {
+            fields: Vec::with_capacity(capacity),
+            by_name: HashMap::with_capacity(capacity),
+            is_timed: matches!(hash.form, Form::Timed(_)),
+            turn: hash.len(),
+        };
+        let mut add = |name, value, expiry| {
+            let turn = unpacked.fields.len();
+            unpacked.by_name.insert(name, turn);
+            unpacked.fields.push(Field {
                 name,
                 value,
                 expiry,
-                turn: fields.len(),
+                turn,
                 is_removed: false,
             });
+        };
+        match &hash.form {
+            Form::Packed(packed) => packed
+                .iter()
+                .for_each(|(name, value)| add(name, value, None)),
+            Form::Timed(timed) => (timed.iter())
+                .for_each(|(name, value, expiry)| add(name.into(), value.into(), expiry)),
+            Form::Table(_) => unreachable!("a table is not unpacked"),
         }
-        Unpacked {
-            turn: fields.len(),
-            fields,
-            by_name,
-            is_timed,
-        }
+        unpacked
     }
 
     /// Returns true if the field is new. Invariant: no field was removed.
     fn set(&mut self, name: &'a [u8], value: &'a [u8], expiry: NewExpiry, now: UnixMillis) -> bool {
-        let (name, value, len) = (Element::from(name), Element::from(value), self.fields.len());
+        let (name, value, len) = (Text::Bytes(name), Text::Bytes(value), self.fields.len());
         let index = *self.by_name.entry(name).or_insert(len);
         if index == len {
             self.turn += 1;
@@ -217,7 +257,7 @@ impl<'a> Unpacked<'a> {
     ) -> bool {
         let found = self
             .by_name
-            .get(&Element::from(name))
+            .get(&Text::Bytes(name))
             .map(|index| (*index, &self.fields[*index]));
         let found = found.filter(|(_, field)| !field.is_removed && is_alive(field.expiry, now));
         match (
@@ -241,28 +281,22 @@ impl<'a> Unpacked<'a> {
         }
     }
 
-    fn pack(mut self, alarm: Option<UnixMillis>) -> Form {
+    fn pack(mut self, alarm: Option<UnixMillis>, rules: &mut Rules<'_>) -> Form {
         self.fields.retain(|field| !field.is_removed);
         if !self.is_timed {
-            return Form::Packed(Listpack::of(
-                self.fields
-                    .iter()
-                    .flat_map(|field| [field.name, field.value]),
-            ));
+            let pairs = self.fields.iter().map(|field| (field.name, field.value));
+            let bytes = pairs
+                .clone()
+                .map(|(name, value)| name.len() + value.len())
+                .sum();
+            let names = self.fields.iter().map(|field| field.name);
+            let shape = (rules.shapes.as_mut()).and_then(|shapes| shapes.find(names, rules.seed));
+            return Form::Packed(Packed::of(pairs, bytes, shape).0);
         }
         self.fields
             .sort_unstable_by_key(|field| (field.expiry.map_or(i64::MAX, |at| at.0), field.turn));
-        let parts = |field: &Field<'a>| {
-            [
-                field.name,
-                field.value,
-                Element::Int(field.expiry.map_or(0, |at| at.0)),
-            ]
-        };
-        Form::Timed(ThinBox::new(Timed {
-            pack: Listpack::of(self.fields.iter().flat_map(parts)),
-            alarm,
-        }))
+        let fields = (self.fields.iter()).map(|field| (field.name, field.value, field.expiry));
+        Form::Timed(ThinBox::new(Timed::of_sorted(fields, alarm)))
     }
 }
 
@@ -280,11 +314,11 @@ mod tests {
         #![proptest_config(crate::cases::cases(128))]
 
         #[test]
-        fn many_fields_at_once_give_the_same_bytes(steps in vec((0..7_usize, 1..4_i64, vec((TEXT, TEXT), 0..24)), 1..12)) {
+        fn many_fields_at_once_give_the_same_bytes(steps in vec((0..7_usize, 1..4_i64, vec((TEXT, TEXT), 0..40)), 1..12)) {
             let limits = Limits { hash_max_listpack_entries: 30, ..Limits::default() };
             let (mut together, mut singly) = (Hash::default(), Hash::default());
             for (now, (kind, ttl, pairs)) in (1..).map(UnixMillis).zip(steps) {
-                let rules = &mut Rules { now, limits: &limits, seed: HashSeed(1) };
+                let rules = &mut Rules { now, limits: &limits, seed: HashSeed(1), shapes: None };
                 let pairs = pairs.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes()));
                 let (names, at) = (pairs.clone().map(|(name, _)| name), UnixMillis(now.0 + ttl));
                 if let Some(&expiry) = [NewExpiry::Clear, NewExpiry::Keep, NewExpiry::At(at)].get(kind) {
@@ -292,9 +326,9 @@ mod tests {
                     prop_assert_eq!(together.set_all(pairs, expiry, rules), added);
                 } else {
                     let fate = [Fate::Stays, Fate::Removed, Fate::Expires(None), Fate::Expires(Some(at))][kind - 3];
-                    together.change_all(names.clone(), now, |name, found| {
+                    together.change_all(names.clone(), &mut Rules { now, limits: &limits, seed: HashSeed(1), shapes: None }, |name, found| {
                         assert_eq!(found, singly.get_timed(name, now));
-                        singly.change_all([name].into_iter(), now, |_, _| fate);
+                        singly.change_all([name].into_iter(), rules, |_, _| fate);
                         fate
                     });
                 }

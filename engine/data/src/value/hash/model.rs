@@ -1,6 +1,7 @@
 //! Tests of [`Hash`] in all its forms against a map.
 
 use super::*;
+use crate::packed::text::tests::any_text;
 use proptest::prelude::*;
 use std::collections::HashMap;
 
@@ -18,6 +19,7 @@ fn value() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         6 => "[a-z]{0,12}".prop_map(String::into_bytes),
         3 => any::<i64>().prop_map(|number| number.to_string().into_bytes()),
+        4 => any_text(),
         1 => (0..40_usize).prop_map(|len| vec![b'v'; len]),
         1 => (1020..1030_usize).prop_map(|len| vec![b'w'; len]),
     ]
@@ -39,13 +41,14 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Name of a field. Some names are integers.
-fn name(number: u8) -> Vec<u8> {
-    if number.is_multiple_of(2) {
-        number.to_string().into_bytes()
-    } else {
-        format!("field-{number}").into_bytes()
-    }
+/// Name of a field. Some names are integers, and some have short codes.
+pub(super) fn name(number: u8) -> Vec<u8> {
+    let name = match number % 4 {
+        0 => (u32::from(number) * 9).to_string(),
+        1 => format!("{number:08x}"),
+        _ => format!("field-{number}"),
+    };
+    name.into_bytes()
 }
 
 #[derive(Default)]
@@ -77,6 +80,7 @@ fn run(steps: Vec<Step>, limits: &Limits) -> Result<(), TestCaseError> {
             now: model.now,
             limits,
             seed: HashSeed(1),
+            shapes: None,
         };
         match step {
             Step::Set(number, value, expiry) => {
@@ -98,7 +102,7 @@ fn run(steps: Vec<Step>, limits: &Limits) -> Result<(), TestCaseError> {
             Step::SetExpiry(number, at) => {
                 let (name, at) = (name(number), at.map(UnixMillis));
                 let is_there = model.get(&name).is_some();
-                prop_assert_eq!(hash.set_expiry(&name, at, model.now), is_there);
+                prop_assert_eq!(hash.set_expiry(&name, at, &rules), is_there);
                 if is_there && let Some(field) = model.fields.get_mut(&name) {
                     field.1 = at;
                 }
@@ -180,6 +184,7 @@ fn filled(fields: usize, limits: &Limits, expiry: impl Fn(usize) -> NewExpiry) -
             now: UnixMillis(0),
             limits,
             seed: HashSeed(1),
+            shapes: None,
         };
         let (name, value) = (format!("f{number}"), format!("v{number}"));
         assert!(hash.set(
@@ -211,6 +216,7 @@ fn the_form_follows_the_limits() {
         now: UnixMillis(0),
         limits: &limits,
         seed: HashSeed(1),
+        shapes: None,
     };
     hash.set(b"f1", b"12345678", NewExpiry::Clear, &mut rules);
     assert_eq!(hash.encoding().name(), "listpack");
@@ -282,6 +288,7 @@ fn a_scan_finds_all_fields_while_the_table_grows() {
                 now: UnixMillis(0),
                 limits: &limits,
                 seed: HashSeed(1),
+                shapes: None,
             };
             hash.set(
                 format!("new{added}").as_bytes(),

@@ -1,54 +1,353 @@
-//! Small hash: a listpack of alternating names and values in insertion order. Redis's "listpack" encoding.
+//! Small hash without expiries: all fields in one allocation, in the order in which they were added. Its names are in a
+//! [`Shape`] if other hashes have them, too. [`fields`] describes the bytes.
 
-use crate::packed::element::Element;
-use crate::packed::listpack::{self, Cursor, Listpack};
+mod block;
+mod fields;
 
-/// Sets a field, which is appended if it is new. Returns true if it is new.
-#[inline]
-pub(super) fn set(pack: &mut Listpack, name: &[u8], value: &[u8]) -> bool {
-    match find(pack, name) {
-        Some((_, at)) => {
-            pack.replace(at, value);
-            false
-        }
-        None => {
-            let (name, value) = (Element::from(name), Element::from(value));
-            pack.reserve(name.packed_len() + value.packed_len());
-            pack.push_back(name);
-            pack.push_back(value);
-            true
-        }
+use std::fmt;
+use std::sync::Arc;
+
+use super::shape::Shape;
+use super::shapes::Shapes;
+use crate::defrag::Mover;
+use crate::packed::listpack::Listpack;
+use crate::packed::text::{MAX_FRAME_BYTES, Stored, Text, stored_size};
+use crate::table::HashSeed;
+use crate::vector::Vectors;
+use block::{Block, HAS_OWN_NAMES, IS_WIDE};
+pub(super) use fields::Pairs;
+use fields::{Cursor, NO_INDEX, Name, OWN, reference};
+
+/// The most bytes that a field takes beyond its name and its value.
+const FIELD_FRAME_BYTES: usize = 1 + 2 * MAX_FRAME_BYTES;
+
+/// Small hash without expiries.
+#[derive(Clone)]
+pub(super) struct Packed(Block);
+
+/// Offsets of a field.
+struct Place {
+    start: usize,
+    value: usize,
+    name: Name,
+}
+
+/// What a search knows when it has not found a name.
+struct Missing {
+    /// The index of the name in the shape.
+    index: Option<usize>,
+    /// The index that an appended field need not state.
+    implied: usize,
+    /// Number of fields that store their names.
+    own_names: usize,
+}
+
+/// The fields that a command has added.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Added {
+    pub(super) fields: usize,
+    /// Number of those that store their names.
+    own_names: usize,
+    /// Number of all fields that store their names.
+    all_own_names: usize,
+}
+
+impl Packed {
+    pub(super) fn new() -> Packed {
+        Packed(Block::new(None, 0, &[]))
     }
-}
 
-/// Returns the cursors of a field's name and value.
-#[inline]
-pub(super) fn find(pack: &Listpack, name: &[u8]) -> Option<(Cursor, Cursor)> {
-    let at = pack.find(name, 1)?;
-    Some((at, pack.next(at).expect("a value follows each name")))
-}
-
-#[inline]
-pub(super) fn get<'a>(pack: &'a Listpack, name: &[u8]) -> Option<Element<'a>> {
-    find(pack, name).map(|(_, value)| pack.get(value))
-}
-
-pub(super) fn remove(pack: &mut Listpack, name: &[u8]) -> bool {
-    let found = find(pack, name);
-    if let Some((at, _)) = found {
-        pack.remove_range(at, 2);
+    /// True if a hash can have so many fields, with names and values of this total length.
+    #[inline]
+    pub(super) fn can_hold(fields: usize, bytes: usize) -> bool {
+        // The rest is for the header, and for the names of a shape that a hash may have to store itself again.
+        const MAX_BYTES: usize = block::MAX_BYTES / 2;
+        fields <= u16::MAX.into() && bytes + fields * FIELD_FRAME_BYTES <= MAX_BYTES
     }
-    found.is_some()
-}
 
-/// Iterator over names and values, in listpack order.
-pub(super) struct Pairs<'a>(pub(super) listpack::Iter<'a>);
+    /// Creates a hash, and also returns true if its shape proves that the names are distinct. Otherwise the caller has to check that.
+    /// Invariant: a hash [can hold](Packed::can_hold) the pairs. `bytes` is about their total length.
+    #[inline]
+    pub(super) fn of<'t>(
+        pairs: impl ExactSizeIterator<Item = (Text<'t>, Text<'t>)>,
+        bytes: usize,
+        shape: Option<Arc<Shape>>,
+    ) -> (Packed, bool) {
+        let count = pairs.len().try_into().expect("a hash can hold the pairs");
+        let mut out = Vec::with_capacity(bytes + pairs.len() * FIELD_FRAME_BYTES);
+        let mut implied = 0;
+        let mut is_ascending = shape.is_some();
+        let mut has_own_names = false;
+        for (name, value) in pairs {
+            let index = shape.as_deref().and_then(|shape| {
+                name.with_bytes(|name| {
+                    let is_implied = shape.name(implied) == Some(name);
+                    is_implied
+                        .then_some(implied)
+                        .or_else(|| shape.index_of(name))
+                })
+            });
+            if let Some(index) = index {
+                is_ascending &= index >= implied;
+                if index != implied {
+                    out.extend(reference(index, implied));
+                }
+                implied = index + 1;
+            } else {
+                if shape.is_some() {
+                    out.push(OWN);
+                    (implied, is_ascending, has_own_names) = (NO_INDEX, false, true);
+                }
+                name.stored().append_to(&mut out);
+            }
+            value.stored().append_to(&mut out);
+        }
+        let mut block = Block::new(shape, count, &out);
+        block.set(HAS_OWN_NAMES, has_own_names);
+        (Packed(block), is_ascending)
+    }
 
-impl<'a> Iterator for Pairs<'a> {
-    type Item = (Element<'a>, Element<'a>);
+    #[inline(always)]
+    pub(super) fn len(&self) -> usize {
+        self.0.count().into()
+    }
+
+    /// The bytes of the fields.
+    #[inline(always)]
+    pub(super) fn bytes(&self) -> &[u8] {
+        self.0.fields()
+    }
+
+    /// True if Redis would have made the hash a table because of a long name or value.
+    #[inline]
+    pub(super) fn is_wide(&self) -> bool {
+        self.0.has(IS_WIDE)
+    }
+
+    pub(super) fn set_wide(&mut self, is_wide: bool) {
+        self.0.set(IS_WIDE, is_wide);
+    }
 
     #[inline]
-    fn next(&mut self) -> Option<Self::Item> {
-        Some((self.0.next()?, self.0.next()?))
+    pub(super) fn iter(&self) -> Pairs<'_> {
+        Pairs {
+            cursor: Cursor::new(self.bytes()),
+            shape: self.0.shape(),
+            left: self.len(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn get(&self, name: &[u8]) -> Option<Text<'_>> {
+        let place = self.find(name).ok()?;
+        Some(Text::read(&self.bytes()[place.value..]).0)
+    }
+
+    #[inline]
+    fn find(&self, name: &[u8]) -> Result<Place, Missing> {
+        let Some(shape) = self.0.shape() else {
+            return self.find_without_shape(&Text::Bytes(name).stored());
+        };
+        match shape.index_of(name) {
+            Some(index) => self.find_with_shape(Some(index), |own| own == Name::Shared(index)),
+            None if self.0.has(HAS_OWN_NAMES) => {
+                let (bytes, name) = (self.bytes(), Text::Bytes(name).stored());
+                let is_wanted = |own| matches!(own, Name::Own(at) if name.begins(&bytes[at..]));
+                self.find_with_shape(None, is_wanted)
+            }
+            None => Err(Missing {
+                index: None,
+                implied: NO_INDEX,
+                own_names: 0,
+            }),
+        }
+    }
+
+    #[inline(always)]
+    fn find_with_shape(
+        &self,
+        index: Option<usize>,
+        is_wanted: impl Fn(Name) -> bool,
+    ) -> Result<Place, Missing> {
+        let mut cursor = Cursor::new(self.bytes());
+        let mut own_names = 0;
+        loop {
+            let start = cursor.at;
+            let Some(name) = cursor.pass_name() else {
+                let implied = cursor.implied;
+                return Err(Missing {
+                    index,
+                    implied,
+                    own_names,
+                });
+            };
+            if is_wanted(name) {
+                let value = cursor.at;
+                return Ok(Place { start, value, name });
+            }
+            own_names += usize::from(matches!(name, Name::Own(_)));
+            cursor.pass_text();
+        }
+    }
+
+    fn find_without_shape(&self, name: &Stored<'_>) -> Result<Place, Missing> {
+        let mut cursor = Cursor::new(self.bytes());
+        if !self.is_known_to_lack(name) {
+            while cursor.at < cursor.bytes.len() {
+                let start = cursor.at;
+                cursor.pass_text();
+                if name.begins(&cursor.bytes[start..]) {
+                    let (value, name) = (cursor.at, Name::Own(start));
+                    return Ok(Place { start, value, name });
+                }
+                cursor.pass_text();
+            }
+        }
+        Err(Missing {
+            index: None,
+            implied: NO_INDEX,
+            own_names: self.len(),
+        })
+    }
+
+    /// True if a quick look at all bytes proves that no field has the name. Vectors check a cache line in the time in which a search
+    /// passes one text.
+    #[inline(always)]
+    fn is_known_to_lack(&self, name: &Stored<'_>) -> bool {
+        const FEW_FIELDS: usize = 8;
+        const CACHE_LINE_BYTES: usize = 64;
+        self.len() > FEW_FIELDS
+            && self.bytes().len() <= 2 * self.len() * CACHE_LINE_BYTES
+            && !name.body().is_empty()
+            && !Vectors::best().may_contain(self.bytes(), name.body())
+    }
+
+    /// Sets a field. A new one is appended, and counted in `added`. Invariant: the hash [can hold](Packed::can_hold) it.
+    #[inline]
+    pub(super) fn set(&mut self, name: &[u8], value: &[u8], added: &mut Added) {
+        let value = Text::Bytes(value).stored();
+        match self.find(name) {
+            Ok(Place { value: at, .. }) => {
+                let end = at + stored_size(&self.bytes()[at..]);
+                value.write(self.0.splice(at..end, value.size()));
+            }
+            Err(missing) => self.append(name, &value, &missing, added),
+        }
+    }
+
+    fn append(&mut self, name: &[u8], value: &Stored<'_>, missing: &Missing, added: &mut Added) {
+        let end = self.bytes().len();
+        if let Some(index) = missing.index {
+            let reference = reference(index, missing.implied);
+            let field = self.0.splice(end..end, reference.len() + value.size());
+            field[..reference.len()].copy_from_slice(&reference);
+            value.write(&mut field[reference.len()..]);
+        } else {
+            let (name, has_shape) = (Text::Bytes(name).stored(), self.0.shape().is_some());
+            let name_at = usize::from(has_shape);
+            let value_at = name_at + name.size();
+            let field = self.0.splice(end..end, value_at + value.size());
+            // Without a shape, the name overwrites this byte.
+            field[0] = OWN;
+            name.write(&mut field[name_at..]);
+            value.write(&mut field[value_at..]);
+            self.0.set(HAS_OWN_NAMES, has_shape);
+            added.own_names += 1;
+            added.all_own_names = missing.own_names + 1;
+        }
+        let count = self.0.count().checked_add(1);
+        self.0
+            .set_count(count.expect("the hash can hold the field"));
+        added.fields += 1;
+    }
+
+    /// Removes a field. Returns true if it existed.
+    pub(super) fn remove(&mut self, name: &[u8]) -> bool {
+        let Ok(place) = self.find(name) else {
+            return false;
+        };
+        let bytes = self.bytes();
+        let end = place.value + stored_size(&bytes[place.value..]);
+        let reference = match place.name {
+            // The next field has relied on this one for its name.
+            Name::Shared(index) if bytes.get(end).is_some_and(|tag| *tag < OWN) => {
+                reference(index + 1, NO_INDEX)
+            }
+            _ => Default::default(),
+        };
+        (self.0.splice(place.start..end, reference.len())).copy_from_slice(&reference);
+        self.0.set_count(self.0.count() - 1);
+        if matches!(place.name, Name::Own(_)) && self.0.has(HAS_OWN_NAMES) {
+            let own = self.find_with_shape(None, |name| matches!(name, Name::Own(_)));
+            self.0.set(HAS_OWN_NAMES, own.is_ok());
+        }
+        true
+    }
+
+    /// Looks for a shape if that is worth a pass over all names: when the number of stored names has reached a power of two, and
+    /// they are a good part of all. So a hash whose names never repeat pays a constant time for each.
+    #[inline]
+    pub(super) fn share_added(&mut self, added: Added, shapes: &mut Shapes, seed: HashSeed) {
+        const MAX_FIELDS_PER_OWN_NAME: usize = 16;
+        let own_names = added.all_own_names;
+        if (own_names - added.own_names).leading_zeros() != own_names.leading_zeros()
+            && own_names * MAX_FIELDS_PER_OWN_NAME >= self.len()
+        {
+            self.share(shapes, seed);
+        }
+    }
+
+    /// Takes the shape for all names, if there is one.
+    pub(super) fn share(&mut self, shapes: &mut Shapes, seed: HashSeed) {
+        let Some(shape) = shapes.find(self.iter().map(|(name, _)| name), seed) else {
+            return;
+        };
+        if let Some(former) = self.0.shape() {
+            shapes.note_growth(former, &shape, seed);
+        }
+        let (mut shared, _) = Packed::of(self.iter(), self.bytes().len(), Some(shape));
+        shared.set_wide(self.is_wide());
+        *self = shared;
+    }
+
+    /// Returns the names and values as Redis packs them.
+    pub(super) fn to_listpack(&self) -> Listpack {
+        let names = self.0.shape().map_or(0, Shape::name_bytes);
+        let mut pack = Listpack::with_capacity(names + 2 * self.bytes().len() + 4 * self.len());
+        for (name, value) in self.iter() {
+            // A shape has the names that are integers as their digits.
+            name.with_element(|name| pack.push_back(name.normalized()));
+            value.with_element(|value| pack.push_back(value));
+        }
+        pack
+    }
+
+    /// Memory in bytes, without the shape.
+    #[inline]
+    pub(super) fn allocated(&self) -> usize {
+        self.0.allocated()
+    }
+
+    /// The memory of the shape in bytes, divided by the number of its hashes.
+    pub(super) fn share_of_shape(&self) -> usize {
+        let share = |shape: &Arc<Shape>| shape.allocated() / Arc::strong_count(shape);
+        self.0.with_shape(share).unwrap_or(0)
+    }
+
+    /// Address of the bytes, for prefetching.
+    #[inline]
+    pub(super) fn address(&self) -> *const u8 {
+        self.0.address()
+    }
+
+    /// Moves the bytes; see [`crate::defrag`].
+    pub(super) fn defrag(&mut self, mover: &mut Mover<'_>) {
+        self.0.defrag(mover);
+    }
+}
+
+impl fmt::Debug for Packed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
     }
 }

@@ -1,8 +1,13 @@
 //! Creation of hashes from complete contents: a file, a payload or a single command.
 
+use foldhash::{HashSet, HashSetExt};
+
+use super::field_table::FieldTable;
+use super::packed::Packed;
 use super::timed::Timed;
 use super::{Form, Hash, Rules};
-use crate::packed::listpack::Listpack;
+use crate::packed::listpack::{self, Listpack};
+use crate::packed::text::Text;
 use crate::table::hash::HashSeed;
 use crate::thin::ThinBox;
 
@@ -10,24 +15,38 @@ impl Hash {
     /// Prepares for adding `fields` fields. Converts the hash to a table if they are too many for a listpack, even if
     /// some have the same name.
     #[inline]
-    pub fn expect(&mut self, fields: usize, rules: &mut Rules<'_>) {
+    pub fn expect(&mut self, fields: usize, rules: &Rules<'_>) {
         if fields as u64 > rules.limits.hash_max_listpack_entries && !self.is_table() {
-            self.grow(rules);
+            self.grow(rules.seed);
         }
     }
 
     /// Creates a hash from a listpack of alternating names and values. Returns None if the listpack is invalid or a
     /// name occurs twice.
     pub fn from_listpack(pack: Listpack, rules: &mut Rules<'_>) -> Option<Hash> {
-        if !pack.len().is_multiple_of(2) || !pack.is_distinct(2) {
+        if !pack.len().is_multiple_of(2) {
             return None;
         }
-        let fields = pack.len() / 2;
-        let mut hash = Hash {
-            form: Form::Packed(pack),
+        let (fields, bytes) = (pack.len() / 2, pack.bytes().len());
+        let pairs = ListpackPairs {
+            elements: pack.iter(),
+            left: fields,
         };
-        hash.expect(fields, rules);
-        Some(hash)
+        let form = if fields as u64 <= rules.limits.hash_max_listpack_entries
+            && Packed::can_hold(fields, bytes)
+        {
+            Form::Packed(pack_distinct(pairs, bytes, rules)?)
+        } else {
+            if !pack.is_distinct(2) {
+                return None;
+            }
+            let mut table = FieldTable::new(rules.seed);
+            for (name, value) in pairs {
+                name.with_bytes(|name| value.with_bytes(|value| table.add(name, value, None)));
+            }
+            Form::Table(ThinBox::new(table))
+        };
+        Some(Hash { form })
     }
 
     /// Creates a hash from a listpack of names, values and expiries in the format of `super::timed`. Returns None if
@@ -68,6 +87,59 @@ impl Hash {
     }
 }
 
+/// Packs the pairs, with shared names if other hashes have them. Returns None if a name occurs twice. Invariant: as for
+/// [`Packed::of`].
+#[inline]
+pub(super) fn pack_distinct<'t>(
+    pairs: impl ExactSizeIterator<Item = (Text<'t>, Text<'t>)> + Clone,
+    bytes: usize,
+    rules: &mut Rules<'_>,
+) -> Option<Packed> {
+    let names = pairs.clone().map(|(name, _)| name);
+    let shapes = rules.shapes.as_deref_mut();
+    let shape = shapes.and_then(|shapes| shapes.find(names.clone(), rules.seed));
+    let (packed, is_distinct) = Packed::of(pairs, bytes, shape);
+    (is_distinct || are_distinct(names)).then_some(packed)
+}
+
+fn are_distinct<'t>(mut names: impl ExactSizeIterator<Item = Text<'t>> + Clone) -> bool {
+    /// Number of names up to which comparing all pairs is cheaper than hashing.
+    const FEW_NAMES: usize = 5;
+    if names.len() > FEW_NAMES {
+        let mut seen = HashSet::with_capacity(names.len());
+        return names.all(|name| seen.insert(name));
+    }
+    while let Some(name) = names.next() {
+        if names.clone().any(|later| later == name) {
+            return false;
+        }
+    }
+    true
+}
+
+/// Iterator over the names and values of a listpack.
+#[derive(Clone)]
+struct ListpackPairs<'a> {
+    elements: listpack::Iter<'a>,
+    left: usize,
+}
+
+impl<'a> Iterator for ListpackPairs<'a> {
+    type Item = (Text<'a>, Text<'a>);
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Self::Item> {
+        self.left = self.left.checked_sub(1)?;
+        Some((self.elements.next()?.into(), self.elements.next()?.into()))
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        (self.left, Some(self.left))
+    }
+}
+
+impl ExactSizeIterator for ListpackPairs<'_> {}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -93,6 +165,7 @@ mod tests {
             now: UnixMillis(0),
             limits: &limits,
             seed: HashSeed(1),
+            shapes: None,
         };
         let mut encoding = |words: &[&str]| {
             let hash = Hash::from_listpack(pack(words), &mut rules)?;

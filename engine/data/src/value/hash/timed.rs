@@ -10,9 +10,11 @@
 
 use crate::packed::element::Element;
 use crate::packed::listpack::{self, Cursor, Listpack};
+use crate::packed::text::Text;
 use crate::time::UnixMillis;
 
-use super::{NewExpiry, is_alive};
+use super::packed::Packed;
+use super::{FIELD_FRAME_BYTES, NewExpiry, is_alive};
 
 /// Small hash with expiring fields.
 #[derive(Clone, Debug)]
@@ -31,16 +33,28 @@ struct Triple {
 }
 
 impl Timed {
-    /// Converts a listpack of pairs. None of the fields has an expiry yet.
-    pub(super) fn from_pairs(pairs: &Listpack) -> Timed {
-        let mut pack = Listpack::with_capacity(pairs.bytes().len() + pairs.len());
-        for (at, element) in pairs.iter().enumerate() {
-            pack.push_back(element);
-            if at % 2 == 1 {
-                pack.push_back(0);
-            }
+    /// Converts a hash in which no field has an expiry yet.
+    pub(super) fn of(packed: &Packed) -> Timed {
+        Timed::of_sorted(packed.iter().map(|(name, value)| (name, value, None)), None)
+    }
+
+    /// Packs fields that are sorted by their expiries.
+    pub(super) fn of_sorted<'t>(
+        fields: impl Iterator<Item = (Text<'t>, Text<'t>, Option<UnixMillis>)> + Clone,
+        alarm: Option<UnixMillis>,
+    ) -> Timed {
+        let bytes = fields
+            .clone()
+            .map(|(name, value, _)| name.len() + value.len() + FIELD_FRAME_BYTES);
+        let mut pack = Listpack::with_capacity(bytes.sum());
+        for (name, value, expiry) in fields {
+            name.with_element(|name| pack.push_back(name.normalized()));
+            value.with_element(|value| pack.push_back(value.normalized()));
+            pack.push_back(expiry.map_or(0, |at| at.0));
         }
-        Timed { pack, alarm: None }
+        // The copy has no spare capacity.
+        let pack = pack.clone();
+        Timed { pack, alarm }
     }
 
     pub(super) fn len(&self) -> usize {

@@ -22,6 +22,7 @@ pub(super) fn decoded(bytes: &[u8]) -> Option<Contents> {
         limits: &Default::default(),
         seed: HashSeed(1),
         now: UnixMillis(0),
+        shapes: None,
     };
     match payload::read(bytes, &mut maker) {
         Ok(Value::Paged(paged)) => Some(paged.contents),

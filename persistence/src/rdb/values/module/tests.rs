@@ -54,6 +54,7 @@ fn decoded(bytes: &[u8]) -> Result<Value, FaultKind> {
         limits: &Default::default(),
         seed: HashSeed(1),
         now: UnixMillis(0),
+        shapes: None,
     };
     payload::read(bytes, &mut maker).map_err(|fault| fault.kind)
 }

@@ -1,0 +1,96 @@
+//! A list of field names that many hashes share, so that each stores only its values.
+
+use foldhash::{HashSet, HashSetExt};
+
+use crate::packed::text::Text;
+use crate::table::size_class::size_class;
+
+/// Distinct field names in the order of the hash from which they were taken. A shape never changes, and is freed with its last hash.
+#[derive(Debug)]
+pub(super) struct Shape {
+    names: Box<[Name]>,
+    /// The characters of all names.
+    bytes: Box<[u8]>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Name {
+    start: u16,
+    /// See [`mark_of`]. Its low byte is the length.
+    mark: u16,
+}
+
+impl Shape {
+    /// Greatest number of names.
+    pub(super) const MAX_NAMES: usize = 2048;
+
+    /// Returns None if a name occurs twice, or if the names are too many or too long.
+    pub(super) fn of<'n>(texts: impl ExactSizeIterator<Item = Text<'n>>) -> Option<Shape> {
+        if texts.len() > Shape::MAX_NAMES {
+            return None;
+        }
+        let mut seen = HashSet::with_capacity(texts.len());
+        let mut names = Vec::with_capacity(texts.len());
+        let mut bytes = Vec::new();
+        for text in texts {
+            if text.len() > u8::MAX.into() || !seen.insert(text) {
+                return None;
+            }
+            let start = bytes.len().try_into().ok()?;
+            text.with_bytes(|name| {
+                let mark = mark_of(name);
+                names.push(Name { start, mark });
+                bytes.extend_from_slice(name);
+            });
+        }
+        Some(Shape {
+            names: names.into(),
+            bytes: bytes.into(),
+        })
+    }
+
+    /// Returns the name at `index`, if there are so many.
+    #[inline(always)]
+    pub(super) fn name(&self, index: usize) -> Option<&[u8]> {
+        let name = self.names.get(index)?;
+        Some(&self.bytes[name.start.into()..][..usize::from(name.mark as u8)])
+    }
+
+    /// Returns the index of a name.
+    #[inline]
+    pub(super) fn index_of(&self, name: &[u8]) -> Option<usize> {
+        let mark = mark_of(name);
+        (self.names.iter().enumerate())
+            .position(|(index, own)| own.mark == mark && self.name(index) == Some(name))
+    }
+
+    /// True if the first names are those of `other`.
+    pub(super) fn extends(&self, other: &Shape) -> bool {
+        (0..other.names.len()).all(|index| self.name(index) == other.name(index))
+    }
+
+    /// Total length of the names in bytes.
+    pub(super) fn name_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Memory in bytes, with the counts of its `Arc`.
+    pub(super) fn allocated(&self) -> usize {
+        size_class(size_of::<(Shape, [usize; 2])>())
+            + size_class(size_of_val(&*self.names))
+            + size_class(self.bytes.len())
+    }
+}
+
+/// The length of a name, and eight bits that follow from its ends. A search compares only the names with the same mark.
+#[inline(always)]
+fn mark_of(name: &[u8]) -> u16 {
+    let ends = match *name {
+        [first, .., third_last, second_last, last] => [first, third_last, second_last, last],
+        [first, .., last] => [first, name[1], 0, last],
+        [only] => [only, 0, 0, 0],
+        [] => [0; 4],
+    };
+    let mixed = u32::from_le_bytes(ends).wrapping_mul(0x9e37_79b1) >> 24;
+    u16::from_le_bytes([name.len() as u8, mixed as u8])
+}

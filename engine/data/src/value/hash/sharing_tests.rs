@@ -1,0 +1,227 @@
+//! Tests of hashes that share their field names.
+
+use super::model::name;
+use super::*;
+use crate::packed::text::tests::any_text;
+use proptest::collection::vec;
+use proptest::prelude::*;
+
+type Pair = (Vec<u8>, Vec<u8>);
+
+const NOW: UnixMillis = UnixMillis(0);
+
+/// The parts of a database that its hashes need.
+#[derive(Default)]
+struct Home {
+    limits: Limits,
+    shapes: Shapes,
+}
+
+impl Home {
+    fn rules(&mut self) -> Rules<'_> {
+        Rules {
+            now: NOW,
+            limits: &self.limits,
+            seed: HashSeed(1),
+            shapes: Some(&mut self.shapes),
+        }
+    }
+
+    fn set_all(&mut self, hash: &mut Hash, pairs: &[Pair]) -> usize {
+        let pairs = pairs.iter().map(|(name, value)| (&name[..], &value[..]));
+        hash.set_all(pairs, NewExpiry::Clear, &mut self.rules())
+    }
+
+    /// Creates a hash by commands with this number of fields.
+    fn create(&mut self, pairs: &[Pair], at_once: usize) -> Hash {
+        let mut hash = Hash::default();
+        for part in pairs.chunks(at_once) {
+            self.set_all(&mut hash, part);
+        }
+        hash
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    Set(Vec<(u8, Vec<u8>)>),
+    Remove(u8),
+    /// Creates so many hashes with the same names that these get a shape, and goes on with the last one.
+    Repeat,
+    /// Gives other hashes the names of this one and a further one, so that this one finds a shape when it grows.
+    Prepare(u8),
+    Reload,
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    let field = || {
+        (
+            0..50_u8,
+            any_text().prop_filter("a short one", |text| text.len() < 70),
+        )
+    };
+    prop_oneof![
+        6 => vec(field(), 1..3).prop_map(Step::Set),
+        1 => vec(field(), 0..30).prop_map(Step::Set),
+        5 => (0..50_u8).prop_map(Step::Remove),
+        1 => Just(Step::Repeat),
+        1 => (0..50_u8).prop_map(Step::Prepare),
+        1 => Just(Step::Reload),
+    ]
+}
+
+/// Returns true if the field is new.
+fn set_in_model(model: &mut Vec<Pair>, pair: &Pair) -> bool {
+    match model.iter_mut().find(|(name, _)| *name == pair.0) {
+        Some(old) => old.clone_from(pair),
+        None => {
+            model.push(pair.clone());
+            return true;
+        }
+    }
+    false
+}
+
+fn pairs_of(hash: &Hash) -> Vec<Pair> {
+    let copy = |(name, value): (Text<'_>, Text<'_>)| (name.to_vec(), value.to_vec());
+    hash.iter(NOW).map(copy).collect()
+}
+
+/// Returns a hash with these fields that has a shape, unless their names are very short.
+fn repeated(home: &mut Home, pairs: &[Pair]) -> Hash {
+    let hashes = (0..200).map(|_| home.create(pairs, usize::MAX));
+    let shared = hashes.into_iter().find(|hash| hash.shared_bytes() > 0);
+    shared.unwrap_or_else(|| home.create(pairs, usize::MAX))
+}
+
+proptest! {
+    #![proptest_config(crate::cases::cases(48))]
+
+    #[test]
+    fn a_packed_hash_behaves_like_a_list_of_pairs(steps in vec(step(), 1..60)) {
+        let (mut home, mut hash) = (Home::default(), Hash::default());
+        let (mut model, mut others) = (Vec::new(), Vec::new());
+        for step in steps {
+            match step {
+                Step::Set(fields) => {
+                    let pairs = Vec::from_iter(fields.into_iter().map(|(number, value)| (name(number), value)));
+                    let added = pairs.iter().filter(|pair| set_in_model(&mut model, pair)).count();
+                    prop_assert_eq!(home.set_all(&mut hash, &pairs), added);
+                }
+                Step::Remove(number) => {
+                    let at = model.iter().position(|pair| pair.0 == name(number));
+                    prop_assert_eq!(hash.remove(&name(number), NOW), at.map(|at| model.remove(at)).is_some());
+                }
+                Step::Repeat => hash = repeated(&mut home, &model).clone(),
+                Step::Prepare(number) => {
+                    let mut longer = model.clone();
+                    set_in_model(&mut longer, &(name(number), Vec::new()));
+                    longer.rotate_left(usize::from(number % 2));
+                    others.push(repeated(&mut home, &longer));
+                    set_in_model(&mut model, &(name(number), Vec::new()));
+                    hash.set(&name(number), b"", NewExpiry::Clear, &mut home.rules());
+                }
+                Step::Reload => if let Some(pack) = hash.listpack() {
+                    hash = Hash::from_listpack(pack.into_owned(), &mut home.rules()).expect("it is valid");
+                },
+            }
+            prop_assume!(!hash.is_table());
+            prop_assert_eq!(&pairs_of(&hash), &model);
+            prop_assert_eq!(hash.len(), model.len());
+            let mut lookup = hash.lookup(50, NOW);
+            for name in (0..50).map(name) {
+                let value = model.iter().find(|pair| pair.0 == name).map(|pair| Text::Bytes(&pair.1));
+                prop_assert_eq!((hash.get(&name, NOW), lookup(&name)), (value, value.map(|value| (value, None))));
+            }
+            if let Some(pack) = hash.listpack() {
+                let elements = model.iter().flat_map(|(name, value)| [&name[..], &value[..]]);
+                prop_assert_eq!(&*pack, &Listpack::of(elements.map(Element::from)));
+            }
+        }
+    }
+}
+
+/// Fields whose names have twelve bytes, and whose values take one.
+fn record(numbers: impl Iterator<Item = usize>) -> Vec<Pair> {
+    let field = |number| (format!("name-{number:07}").into_bytes(), b"1".to_vec());
+    numbers.map(field).collect()
+}
+
+#[test]
+fn hashes_with_the_same_names_store_only_their_values() {
+    for (fields, at_once) in [(10, 10), (10, 3), (10, 1), (40, 1), (300, 300)] {
+        let mut home = Home::default();
+        let hashes = Vec::from_iter((0..400).map(|_| home.create(&record(0..fields), at_once)));
+        let stored_names = fields / 16 * 14;
+        assert!(
+            hashes[399].packed_bytes().unwrap().len() <= fields + stored_names,
+            "{fields}, {at_once}"
+        );
+        assert_eq!(pairs_of(&hashes[399]), record(0..fields));
+    }
+}
+
+#[test]
+fn the_order_of_the_names_does_not_matter() {
+    let mut home = Home::default();
+    let shuffled = |turn: usize| record((0..11).map(|at| (at * (1 + turn % 10) + turn) % 11));
+    let hashes = Vec::from_iter((0..100).map(|turn| home.create(&shuffled(turn), 11)));
+    assert!(hashes[99].packed_bytes().unwrap().len() <= 2 * 11);
+    assert_eq!(pairs_of(&hashes[99]), shuffled(99));
+}
+
+#[test]
+fn names_that_repeat_seldom_get_no_shape() {
+    let mut home = Home::default();
+    for turn in 0..2000 {
+        let first = turn / 3 * 10;
+        assert_eq!(home.create(&record(first..first + 10), 1).shared_bytes(), 0);
+    }
+}
+
+#[test]
+fn shapes_without_hashes_take_no_growing_memory() {
+    let mut home = Home::default();
+    for first in 0..300 {
+        assert!(repeated(&mut home, &record(first..first + 40)).shared_bytes() > 0);
+    }
+    assert!(
+        home.shapes.allocated() < 4500,
+        "{}",
+        home.shapes.allocated()
+    );
+}
+
+#[test]
+fn a_name_that_occurs_twice_is_noticed_despite_a_shape() {
+    let mut home = Home::default();
+    let twice = record((0..20).chain([7]));
+    let _shared = repeated(&mut home, &record(0..20));
+    let elements = twice
+        .iter()
+        .flat_map(|(name, value)| [&name[..], &value[..]]);
+    let pack = Listpack::of(elements.map(Element::from));
+    for _ in 0..100 {
+        assert!(Hash::from_listpack(pack.clone(), &mut home.rules()).is_none());
+        assert_eq!(pairs_of(&home.create(&twice, 21)), record(0..20));
+    }
+}
+
+#[test]
+fn a_hash_stays_packed_with_a_few_long_values() {
+    let mut home = Home::default();
+    let mut hash = home.create(&record(0..10), 10);
+    let mut set_long = |hash: &mut Hash, name: &[u8]| {
+        home.set_all(hash, &[(name.to_vec(), vec![b'x'; 900])]);
+        (hash.encoding(), hash.is_table())
+    };
+    assert_eq!(set_long(&mut hash, b"first"), (Encoding::Hashtable, false));
+    let mut expiring = hash.clone();
+    assert_eq!(set_long(&mut hash, b"second"), (Encoding::Hashtable, false));
+    assert_eq!(set_long(&mut hash, b"third"), (Encoding::Hashtable, true));
+    assert!(expiring.set_expiry(b"first", Some(UnixMillis(5)), &home.rules()));
+    assert_eq!(
+        (expiring.encoding(), expiring.len()),
+        (Encoding::Hashtable, 11)
+    );
+}
