@@ -10,7 +10,7 @@ use super::PROGRAM;
 const SEEDS: u64 = 200;
 
 /// Seeds beyond [`SEEDS`] that reach rare states.
-const RARE: [u64; 16] = [
+const RARE: [u64; 17] = [
     242,    // A FAILOVER to a replica with priority 0.
     1678,   // A promotion while a replica with newer data is starting.
     1858,   // A primary and its successor that follow each other.
@@ -24,6 +24,7 @@ const RARE: [u64; 16] = [
     101831, // A FAILOVER whose target is lost before the Sentinels have noticed it.
     102982, // Two planned switches that both give way to a FAILOVER.
     103730, // Subscribers at the end of a chain, after a REPLICAOF and a freed backlog.
+    105086, // A member with priority 0 that has the newest data, while another one is gone for good.
     106468, // A promoted replica that fetches newer data, and so follows its own replica.
     109266, // A member that is shut down at the very end of its load.
     111652, // A replica whose AOF has lost the label of its first write.

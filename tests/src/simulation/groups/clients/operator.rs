@@ -158,8 +158,24 @@ pub(crate) fn promote_passed_over_member(shared: &Shared) -> bool {
         let at_least_as_new = ages.iter().filter(|age| **age >= ages[*server]);
         !shared.plan.servers[*server].is_eligible && at_least_as_new.count() == 1
     };
-    let member = (0..ages.len()).find(is_passed_over);
-    member.inspect(|member| appoint(shared, *member)).is_some()
+    let Some(member) = (0..ages.len()).find(is_passed_over) else {
+        return false;
+    };
+    appoint(shared, member);
+    let present = Vec::from_iter((0..ages.len()).filter(|server| ages[*server].is_some()));
+    if present.len() < ages.len() {
+        // The new primary refuses writes while a member is absent, and its log names this step for one that is gone for good.
+        for count in [0, 1] {
+            for server in &present {
+                command(
+                    shared,
+                    *server,
+                    &format!("CONFIG SET replicas-before-reply {count}"),
+                );
+            }
+        }
+    }
+    true
 }
 
 /// Begins an atomic move of a queue's slot to `target`. Returns the node that was asked for it.
