@@ -1,7 +1,8 @@
 //! Construction of a tree from sorted members: level by level, without searches.
 
-use super::Ranked;
-use super::node::{FAN, Inner, LEAF, Leaf, Node};
+use super::MemberPtr;
+use super::leaf::{LEAF, Leaf};
+use super::node::{FAN, INNER_BYTES, Inner, LEAF_BYTES, Node};
 use super::tree::Tree;
 
 /// Number of members per new leaf. It is a little less than a full leaf, so that the first insertions split none.
@@ -13,19 +14,20 @@ impl Tree {
     ///
     /// # Safety
     /// As for [`Tree::insert`], for each member. The members must be distinct and in ascending order.
-    pub unsafe fn from_sorted(members: impl ExactSizeIterator<Item = Ranked>) -> Tree {
+    pub unsafe fn from_sorted(members: impl ExactSizeIterator<Item = MemberPtr>) -> Tree {
         let len = members.len();
         let mut members = members;
         let mut level: Vec<Node> = shares(len, LEAF_FILL)
             .map(|share| {
-                let mut leaf = Box::new(Leaf::EMPTY);
+                let mut leaf = Leaf::empty();
                 members
                     .by_ref()
                     .take(share)
-                    .for_each(|entry| leaf.push(entry));
+                    .for_each(|member| leaf.insert(leaf.len(), member));
                 Node::Leaf(leaf)
             })
             .collect();
+        let mut allocated = level.len() * LEAF_BYTES;
         while level.len() > 1 {
             let shares = shares(level.len(), INNER_FILL);
             let mut nodes = level.into_iter();
@@ -36,11 +38,12 @@ impl Tree {
                     Node::Inner(inner)
                 })
                 .collect();
+            allocated += level.len() * INNER_BYTES;
         }
         Tree {
             root: level.pop(),
             len,
-            leaves: len.div_ceil(LEAF_FILL),
+            allocated,
         }
     }
 }

@@ -1,13 +1,19 @@
-//! Short sorted array of members: the contents of a leaf, and an inner node's index of its children.
+//! Short sorted array of members with copies of their scores: an inner node's index of its children.
 //!
 //! The scores are stored together, separate from the members. So a search reads few cache lines, and follows pointers
 //! only to compare members with equal scores.
 //!
 //! Invariant: the first `len` members are alive.
 
-use super::probe::Probe;
-use super::{MemberPtr, Ranked};
+use super::member::{MemberPtr, MemberRef};
 use std::ops::Range;
+
+/// Member with a copy of its score.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ranked {
+    pub(super) score: f64,
+    pub(super) member: MemberPtr,
+}
 
 /// Sorted array of up to `N` members.
 pub struct Entries<const N: usize> {
@@ -57,17 +63,11 @@ impl<const N: usize> Entries<N> {
         self.members[at] = entry.member;
     }
 
-    /// Returns the bytes of the member at index `at`.
+    /// Returns the member at index `at`.
     #[inline]
-    pub(super) fn bytes(&self, at: usize) -> &[u8] {
+    pub(super) fn member(&self, at: usize) -> MemberRef<'_> {
         // SAFETY: by the invariant the member is alive. It stays alive while the tree that contains it is borrowed.
-        unsafe { self.members()[at].bytes() }
-    }
-
-    /// Number of entries before the search position.
-    #[inline]
-    pub(super) fn position(&self, probe: &impl Probe) -> usize {
-        probe.position(0, self)
+        unsafe { self.members()[at].get() }
     }
 
     /// Inserts an entry at index `at`. Invariant: the array is not full.
@@ -93,18 +93,6 @@ impl<const N: usize> Entries<N> {
         self.scores.copy_within(range.end..len, range.start);
         self.members.copy_within(range.end..len, range.start);
         self.len -= range.len() as u16;
-    }
-
-    /// Moves an entry to another index and changes its score.
-    pub(super) fn relocate(&mut self, from: usize, to: usize, score: f64) {
-        self.scores[from] = score;
-        if from <= to {
-            self.scores[from..=to].rotate_left(1);
-            self.members[from..=to].rotate_left(1);
-        } else {
-            self.scores[to..=from].rotate_right(1);
-            self.members[to..=from].rotate_right(1);
-        }
     }
 
     /// Moves the entries from index `from` on to the front of `other`.

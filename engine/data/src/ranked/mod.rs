@@ -5,19 +5,20 @@
 //!
 //! ```text
 //! inner:  first (score, member) of each child | counts | children          up to 31
-//! leaf:   scores 8 x 63 | members 8 x 63                                     up to 63, one allocation of 1 KiB
-//! member: score 8 | length | bytes                                          one allocation, see `member`
+//! leaf:   addresses of members, 6 bytes each                                up to 85, one allocation of 512 bytes
+//! member: length | score | bytes                                            one allocation, see `member`
 //! ```
 //!
 //! The tree does not own its members. A sorted set stores them in a table by bytes, which owns them, and passes a
 //! [`MemberPtr`] of each to the tree. This is sound because a member's address and bytes never change, and because the
-//! set removes a member from the tree before it frees it, as [`Tree::insert`] requires. The tree has its own copy of
-//! each score, so searches stay within its nodes. The score in the member serves lookups by bytes.
+//! set removes a member from the tree before it frees it, as [`Tree::insert`] requires. A score is stored in its member.
+//! Inner nodes copy the first score of each leaf, so a descent reads no members until it arrives at a leaf.
 //!
 //! Scores are never NaN. `0` and `-0` are equal.
 
 mod build;
 mod entries;
+mod leaf;
 pub mod member;
 #[cfg(test)]
 mod model;
@@ -31,12 +32,3 @@ pub use member::MemberPtr;
 pub use probe::{Key, LexBound, Probe, ScoreBound};
 pub use tree::Tree;
 pub use walk::Walk;
-
-/// Entry of the tree.
-#[derive(Clone, Copy, Debug)]
-pub struct Ranked {
-    /// Score of the member.
-    pub score: f64,
-    /// Pointer to the member.
-    pub member: MemberPtr,
-}

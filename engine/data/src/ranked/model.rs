@@ -1,10 +1,9 @@
 //! Tests of the tree against a `BTreeMap`.
 
-use super::member::MemberBox;
+use super::member::{MemberBox, MemberPtr, MemberRef};
 use super::node::Node;
 use super::probe::{Key, LexBound, ScoreBound};
 use super::tree::Tree;
-use super::{MemberPtr, Ranked};
 use proptest::prelude::*;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -44,35 +43,34 @@ impl Both {
         if !self.model.contains_key(&key) {
             let member = MemberBox::new(score, bytes);
             // SAFETY: the model keeps the member until it has been removed from the tree.
-            unsafe { self.tree.insert(score, member.ptr()) };
+            unsafe { self.tree.insert(member.get().ptr()) };
             self.model.insert(key, member);
         }
     }
 
     fn remove(&mut self, score: f64, bytes: &[u8]) {
-        let member = self.tree.remove(score, bytes);
-        let expected = self.model.remove(&(Score(score), bytes.to_vec()));
-        assert_eq!(member, expected.as_ref().map(MemberBox::ptr));
+        if let Some(member) = self.model.remove(&(Score(score), bytes.to_vec())) {
+            self.tree.remove(member.get());
+        }
     }
 
     fn rescore(&mut self, old: f64, new: f64, bytes: &[u8]) {
-        let target = (Score(new), bytes.to_vec());
-        if self.model.contains_key(&target) {
+        let (source, target) = ((Score(old), bytes.to_vec()), (Score(new), bytes.to_vec()));
+        if self.model.contains_key(&target) || !self.model[&source].get().can_hold(new) {
             return;
         }
-        let expected = self.model.remove(&(Score(old), bytes.to_vec()));
-        assert_eq!(self.tree.rescore(old, new, bytes), expected.is_some());
-        if let Some(member) = expected {
-            self.model.insert(target, member);
-        }
+        let member = self.model.remove(&source).expect("the member exists");
+        // SAFETY: the tree contains the member, which can hold the score.
+        unsafe { self.tree.rescore(member.get().ptr(), new) };
+        self.model.insert(target, member);
     }
 
     fn remove_ranks(&mut self, start: usize, count: usize) {
         let keys: Vec<_> = self.model.keys().skip(start).take(count).cloned().collect();
         let mut gone: Vec<MemberPtr> = Vec::new();
         self.tree
-            .remove_ranks(start..start + count, |entry| gone.push(entry.member));
-        let expected: Vec<MemberPtr> = keys.iter().map(|key| self.model[key].ptr()).collect();
+            .remove_ranks(start..start + count, |member| gone.push(member));
+        let expected: Vec<MemberPtr> = keys.iter().map(|key| self.model[key].get().ptr()).collect();
         assert_eq!(gone, expected);
         keys.iter().for_each(|key| {
             self.model.remove(key);
@@ -88,13 +86,19 @@ impl Both {
     fn check(&self) {
         let flat = self.flat();
         assert_eq!(self.tree.len(), flat.len());
-        assert_eq!(self.tree.walk(0..usize::MAX).collect::<Vec<_>>(), flat);
-        let back: Vec<_> = self.tree.walk_back(0..usize::MAX).collect();
+        assert_eq!(
+            self.tree.walk(0..usize::MAX).map(pair).collect::<Vec<_>>(),
+            flat
+        );
+        let back: Vec<_> = self.tree.walk_back(0..usize::MAX).map(pair).collect();
         assert!(back.iter().rev().eq(flat.iter()));
         if let Some(root) = &self.tree.root {
             check_node(root);
-            assert_eq!(self.tree.leaves, leaves(root));
         }
+        assert_eq!(
+            self.tree.allocated(),
+            self.tree.root.as_ref().map_or(0, allocated)
+        );
     }
 
     fn check_ranks(&self) {
@@ -111,9 +115,10 @@ impl Both {
                 ..key
             };
             assert_eq!(self.tree.rank(&behind), rank + 1);
-            assert_eq!(self.tree.select(rank), Some((*score, *bytes)));
         }
-        assert_eq!(self.tree.select(flat.len()), None);
+        for (rank, member) in self.model.values().enumerate() {
+            assert_eq!(self.tree.rank_of(member.get()), rank);
+        }
     }
 
     fn check_bound(&self, score: f64) {
@@ -127,19 +132,29 @@ impl Both {
         let flat = self.flat();
         let expected: Vec<_> = flat.iter().skip(start).take(count).copied().collect();
         let ranks = start..start + count;
-        assert!(self.tree.walk(ranks.clone()).eq(expected.iter().copied()));
+        assert!(
+            self.tree
+                .walk(ranks.clone())
+                .map(pair)
+                .eq(expected.iter().copied())
+        );
         assert!(
             self.tree
                 .walk_back(ranks)
+                .map(pair)
                 .eq(expected.iter().rev().copied())
         );
     }
 }
 
-fn leaves(node: &Node) -> usize {
+fn pair(member: MemberRef<'_>) -> (f64, &[u8]) {
+    (member.score(), member.bytes())
+}
+
+fn allocated(node: &Node) -> usize {
     match node {
-        Node::Leaf(_) => 1,
-        Node::Inner(inner) => inner.children().map(leaves).sum(),
+        Node::Leaf(_) => node.allocated(),
+        Node::Inner(inner) => node.allocated() + inner.children().map(allocated).sum::<usize>(),
     }
 }
 
@@ -153,6 +168,9 @@ fn check_node(node: &Node) -> usize {
     for (child, count) in inner.children().zip(inner.counts()) {
         assert_eq!(child.count(), *count);
     }
+    for (child, score) in inner.children().zip(inner.first_scores()) {
+        assert_eq!(child.first().score, *score);
+    }
     depths[0] + 1
 }
 
@@ -161,7 +179,7 @@ enum Step {
     Insert(f64, u16),
     InsertRun(f64, u16, bool),
     Remove(usize),
-    RemoveMissing(f64, u16),
+    Nudge(usize, i8),
     Rescore(usize, f64),
     RemoveRanks(usize, usize),
     Bound(f64),
@@ -183,7 +201,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => (score(), 0..500_u16).prop_map(|(s, m)| Step::Insert(s, m)),
         2 => (score(), 1..200_u16, any::<bool>()).prop_map(|(s, n, d)| Step::InsertRun(s, n, d)),
         3 => any::<usize>().prop_map(Step::Remove),
-        1 => (score(), 0..500_u16).prop_map(|(s, m)| Step::RemoveMissing(s, m)),
+        4 => (any::<usize>(), -9..9_i8).prop_map(|(n, by)| Step::Nudge(n, by)),
         4 => (any::<usize>(), score()).prop_map(|(n, s)| Step::Rescore(n, s)),
         1 => (0..600_usize, 0..150_usize).prop_map(|(s, n)| Step::RemoveRanks(s, n)),
         1 => score().prop_map(Step::Bound),
@@ -211,7 +229,11 @@ fn take(both: &mut Both, step: Step) {
                 both.remove(score.0, &bytes);
             }
         }
-        Step::RemoveMissing(score, member) => both.remove(score, &name(member)),
+        Step::Nudge(n, by) => {
+            if let Some((old, bytes)) = nth(both, n) {
+                both.rescore(old.0, old.0 + f64::from(by), &bytes);
+            }
+        }
         Step::Rescore(n, new) => {
             if let Some((old, bytes)) = nth(both, n) {
                 both.rescore(old.0, new, &bytes);
@@ -240,10 +262,18 @@ proptest! {
 #[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn trees_of_several_levels_grow_and_shrink() {
     let mut both = Both::default();
-    let order = |n: u32| (n.wrapping_mul(2_654_435_761)) % 40_000;
+    let order = |n: u32| n * 24_721 % 40_000;
     for n in 0..40_000 {
         let n = order(n);
         both.insert(f64::from(n / 7), &name(n as u16));
+    }
+    both.check();
+    both.check_ranks();
+    let allocated = both.tree.allocated();
+    assert!(allocated < 40_000 * 17 / 2, "{allocated}");
+    for n in 0..40_000 {
+        let (old, by) = (f64::from(order(n) / 7), f64::from(n % 31) - 15.0);
+        both.rescore(old, old + by, &name(order(n) as u16));
     }
     both.check();
     both.check_ranks();
@@ -270,7 +300,7 @@ fn memory_of_a_queue_stays_bounded() {
     }
     both.check();
     assert!(
-        both.tree.allocated() < 10 * 1024,
+        both.tree.allocated() < 4 * 1024,
         "{}",
         both.tree.allocated()
     );
@@ -287,7 +317,7 @@ fn sorted_insertions_fill_the_leaves() {
         }
         both.check();
         assert!(
-            both.tree.allocated() < 10_000 * 18,
+            both.tree.allocated() < 75_000,
             "{}",
             both.tree.allocated()
         );
@@ -316,7 +346,7 @@ fn equal_scores_are_ordered_by_bytes() {
 #[test]
 fn from_sorted_builds_a_valid_tree() {
     let counts = [
-        0, 1, 57, 58, 59, 63, 64, 116, 1_000, 1_624, 1_625, 60_000_u32,
+        0, 1, 79, 80, 81, 85, 86, 160, 1_000, 2_240, 2_241, 60_000_u32,
     ];
     // Miri takes hours for the large trees.
     for count in counts.into_iter().filter(|it| !cfg!(miri) || *it < 1_000) {
@@ -324,12 +354,7 @@ fn from_sorted_builds_a_valid_tree() {
         let members: Vec<MemberBox> = (0..count)
             .map(|n| MemberBox::new(f64::from(n / 3), format!("{n:05}").as_bytes()))
             .collect();
-        let ranked = members.iter().map(|member| {
-            let member = member.ptr();
-            // SAFETY: the member is alive.
-            let score = unsafe { member.score() };
-            Ranked { score, member }
-        });
+        let ranked = members.iter().map(|member| member.get().ptr());
         // SAFETY: the members are in order, and the model keeps them.
         both.tree = unsafe { Tree::from_sorted(ranked) };
         for (n, member) in (0..count).zip(members) {

@@ -5,20 +5,25 @@
 //! - An inner node's `firsts` are exactly the first members below its children. No node mentions a removed member.
 //!
 //! There is deliberately no minimum fill. A node that falls below a quarter is merged with a neighbour or takes entries
-//! from it, but sorted insertions leave full leaves behind and a short one at the end.
+//! from it, but sorted insertions leave full leaves behind and a short one at the end. A full leaf passes members to a
+//! neighbour before it is split, so random insertions fill the leaves to about 85 % instead of 69 %.
 
-use super::entries::Entries;
+use super::MemberPtr;
+use super::entries::{Entries, Ranked};
+use super::leaf::{LEAF, Leaf};
 use super::probe::{Key, Probe};
-use super::{MemberPtr, Ranked};
 use crate::defrag::Mover;
+use crate::table::size_class::size_class;
 use std::ops::Range;
 
-/// Maximum number of members in a leaf. With the count it makes an allocation of 1 KiB.
-pub(super) const LEAF: usize = 63;
 /// Maximum number of children of an inner node. It then has 1,248 bytes, just below the size class of 1,280.
 pub(super) const FAN: usize = 31;
-
-pub(super) type Leaf = Entries<LEAF>;
+/// Free places that a leaf needs to take members from a full neighbour. With fewer, both would soon be full again.
+const MIN_ROOM: usize = 6;
+/// Memory of a leaf.
+pub(super) const LEAF_BYTES: usize = size_class(size_of::<Leaf>());
+/// Memory of an inner node.
+pub(super) const INNER_BYTES: usize = size_class(size_of::<Inner>());
 
 pub(super) struct Inner {
     firsts: Entries<FAN>,
@@ -31,7 +36,7 @@ pub(super) enum Node {
     Inner(Box<Inner>),
 }
 
-const _: () = assert!(size_of::<Leaf>() <= 1024 && size_of::<Inner>() <= 1280);
+const _: () = assert!(INNER_BYTES == 1280);
 
 /// Indicates whether a node is the first or the last of its level. Sorted insertions arrive there, and a split then leaves the
 /// full node full.
@@ -71,10 +76,29 @@ impl Node {
         }
     }
 
+    /// Memory of the node in bytes, without its children.
+    pub(super) fn allocated(&self) -> usize {
+        match self {
+            Node::Leaf(_) => LEAF_BYTES,
+            Node::Inner(_) => INNER_BYTES,
+        }
+    }
+
     pub(super) fn first(&self) -> Ranked {
         match self {
-            Node::Leaf(leaf) => leaf.get(0),
+            Node::Leaf(leaf) => Ranked {
+                score: leaf.get(0).score(),
+                member: leaf.get(0).ptr(),
+            },
             Node::Inner(inner) => inner.firsts.get(0),
+        }
+    }
+
+    /// As [`Node::first`], without reading the member.
+    fn first_member(&self) -> MemberPtr {
+        match self {
+            Node::Leaf(leaf) => leaf.get(0).ptr(),
+            Node::Inner(inner) => inner.firsts.members()[0],
         }
     }
 
@@ -86,35 +110,37 @@ impl Node {
     }
 
     /// Inserts a member that is not in the tree yet. If the node had to be split, returns the new node, which must
-    /// follow this one. Here and below, `leaves` is the number of leaves in the tree.
+    /// follow this one. Here and below, `allocated` is the memory of all nodes of the tree.
     pub(super) fn insert(
         &mut self,
         key: &Key<'_>,
-        entry: Ranked,
+        member: MemberPtr,
         edge: Edge,
-        leaves: &mut usize,
+        allocated: &mut usize,
     ) -> Option<Node> {
         match self {
-            Node::Leaf(leaf) => {
-                insert_into_leaf(leaf, leaf.position(key), entry, edge).inspect(|_| *leaves += 1)
-            }
+            Node::Leaf(leaf) => insert_into_leaf(leaf, key, member, edge),
             Node::Inner(inner) => {
-                let at = inner.child_of(key);
+                let mut at = inner.child_of(key);
+                if inner.relieve(at) {
+                    at = inner.child_of(key);
+                }
                 let edge_below = Edge {
                     first: edge.first && at == 0,
                     last: edge.last && at + 1 == inner.len(),
                 };
                 let child = inner.child_mut(at);
-                let split = child.insert(key, entry, edge_below, leaves);
+                let split = child.insert(key, member, edge_below, allocated);
                 match split {
                     None => {
                         inner.counts[at] += 1;
-                        if key.score <= inner.firsts.scores()[at] {
+                        if key.score <= inner.first_scores()[at] {
                             inner.update_first(at);
                         }
                         None
                     }
                     Some(next) => {
+                        *allocated += next.allocated();
                         inner.recount(at);
                         inner.insert_child(at + 1, next, edge)
                     }
@@ -129,40 +155,37 @@ impl Node {
         &mut self,
         rank: usize,
         most: usize,
-        gone: &mut impl FnMut(Ranked),
-        leaves: &mut usize,
+        gone: &mut impl FnMut(MemberPtr),
+        allocated: &mut usize,
     ) -> usize {
         debug_assert!(rank < self.count(), "the node has a member of this rank");
         match self {
             Node::Leaf(leaf) => {
                 let range = rank..leaf.len().min(rank.saturating_add(most));
-                range.clone().for_each(|at| gone(leaf.get(at)));
+                range.clone().for_each(|at| gone(leaf.get(at).ptr()));
                 leaf.remove(range.clone());
                 range.len()
             }
             Node::Inner(inner) => {
                 let (at, rank) = inner.child_at(rank);
-                let removed = inner.child_mut(at).remove_run(rank, most, gone, leaves);
-                *leaves -= inner.after_removal(at, removed, rank == 0);
+                let removed = inner.child_mut(at).remove_run(rank, most, gone, allocated);
+                *allocated -= inner.after_removal(at, removed);
                 removed
             }
         }
     }
 
-    /// Removes the member right before the search position if it has the bytes of `through`.
-    pub(super) fn remove(&mut self, through: &Key<'_>, leaves: &mut usize) -> Option<MemberPtr> {
+    /// Removes a member. Invariant: it is below this node, and `after` is the position after it.
+    pub(super) fn remove(&mut self, after: &Key<'_>, member: MemberPtr, allocated: &mut usize) {
         match self {
             Node::Leaf(leaf) => {
-                let at = find_in_leaf(leaf, through)?;
-                let member = leaf.get(at).member;
+                let at = leaf.index_of(member);
                 leaf.remove(at..at + 1);
-                Some(member)
             }
             Node::Inner(inner) => {
-                let at = inner.child_of(through);
-                let member = inner.child_mut(at).remove(through, leaves)?;
-                *leaves -= inner.after_removal(at, 1, true);
-                Some(member)
+                let at = inner.child_of(after);
+                inner.child_mut(at).remove(after, member, allocated);
+                *allocated -= inner.after_removal(at, 1);
             }
         }
     }
@@ -212,24 +235,26 @@ impl Node {
     }
 }
 
-/// Returns the index of the member that `through` identifies, if the leaf contains it.
-pub(super) fn find_in_leaf(leaf: &Leaf, through: &Key<'_>) -> Option<usize> {
-    let at = leaf.position(through).checked_sub(1)?;
-    (leaf.scores()[at] == through.score && leaf.bytes(at) == through.bytes).then_some(at)
-}
-
-fn insert_into_leaf(leaf: &mut Box<Leaf>, at: usize, entry: Ranked, edge: Edge) -> Option<Node> {
+fn insert_into_leaf(leaf: &mut Leaf, key: &Key<'_>, member: MemberPtr, edge: Edge) -> Option<Node> {
+    // Members that arrive in order, as times do, need no search.
+    let at = if leaf.len() == 0 || (edge.last && key.follows(leaf.get(leaf.len() - 1))) {
+        leaf.len()
+    } else if edge.first && !key.follows(leaf.get(0)) {
+        0
+    } else {
+        leaf.position(key)
+    };
     if !leaf.is_full() {
-        leaf.insert(at, entry);
+        leaf.insert(at, member);
         return None;
     }
     let stay = edge.split(at, LEAF);
-    let mut next = Box::new(Leaf::EMPTY);
+    let mut next = Leaf::empty();
     leaf.give_last(stay, &mut next);
     if at <= stay && stay < LEAF {
-        leaf.insert(at, entry);
+        leaf.insert(at, member);
     } else {
-        next.insert(at - stay, entry);
+        next.insert(at - stay, member);
     }
     Some(Node::Leaf(next))
 }
@@ -246,6 +271,12 @@ impl Inner {
     #[inline]
     pub(super) fn len(&self) -> usize {
         self.firsts.len()
+    }
+
+    /// The lowest score below each child.
+    #[inline]
+    pub(super) fn first_scores(&self) -> &[f64] {
+        self.firsts.scores()
     }
 
     #[inline]
@@ -305,8 +336,26 @@ impl Inner {
     }
 
     fn update_first(&mut self, at: usize) {
-        let first = self.child(at).first();
-        self.firsts.set(at, first);
+        // Reading the score of a first member that has stayed the same would cost a cache miss.
+        if self.child(at).first_member() != self.firsts.members()[at] {
+            let first = self.child(at).first();
+            self.firsts.set(at, first);
+        }
+    }
+
+    /// If the child at index `at` is a full leaf, moves members to a neighbour that has room. Returns true if it did.
+    #[inline]
+    fn relieve(&mut self, at: usize) -> bool {
+        if self.counts[at] != LEAF || !matches!(self.child(at), Node::Leaf(_)) {
+            return false;
+        }
+        let neighbours = at.saturating_sub(1)..self.len().min(at + 2);
+        let emptiest = neighbours.min_by_key(|neighbour| self.counts[*neighbour]);
+        let roomy = emptiest.filter(|neighbour| self.counts[*neighbour] + MIN_ROOM <= LEAF);
+        if let Some(neighbour) = roomy {
+            self.join(neighbour.min(at));
+        }
+        roomy.is_some()
     }
 
     fn recount(&mut self, at: usize) {
@@ -368,24 +417,20 @@ impl Inner {
         other.children[..old].rotate_left(count);
     }
 
-    /// Updates the child at index `at` after `removed` members below it were removed. `first` is true if the first
-    /// member may be among them. Returns the number of leaves that this has freed.
-    fn after_removal(&mut self, at: usize, removed: usize, first: bool) -> usize {
+    /// Updates the child at index `at` after `removed` members below it were removed. Returns the bytes that this has freed.
+    fn after_removal(&mut self, at: usize, removed: usize) -> usize {
         self.counts[at] -= removed;
         let (child, children) = (self.child(at), self.len());
-        let (width, least, is_leaf) =
-            (child.width(), child.least(), matches!(child, Node::Leaf(_)));
+        let (width, least, allocated) = (child.width(), child.least(), child.allocated());
         if width == 0 {
             self.remove_at(at);
         } else {
-            if first {
-                self.update_first(at);
-            }
+            self.update_first(at);
             if width < least && children > 1 {
                 self.join(at.saturating_sub(1));
             }
         }
-        usize::from(is_leaf && self.len() < children)
+        (children - self.len()) * allocated
     }
 
     /// Merges the children `at` and `at + 1`, or distributes their entries evenly if they do not fit into one node.

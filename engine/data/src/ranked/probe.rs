@@ -1,9 +1,13 @@
 //! Search positions. A position lies between two members, or at an end.
 
 use super::entries::Entries;
+use super::member::MemberRef;
 
 /// Search position in the order of members.
 pub trait Probe {
+    /// True if the member is before the position.
+    fn follows(&self, member: MemberRef<'_>) -> bool;
+
     /// Returns the number of `entries` before the position. The first `from` entries are known to be before it.
     fn position<const N: usize>(&self, from: usize, entries: &Entries<N>) -> usize;
 }
@@ -37,7 +41,38 @@ pub struct LexBound<'k> {
     pub through: bool,
 }
 
+impl<'k> Key<'k> {
+    /// Position directly after a member.
+    #[inline]
+    pub(super) fn after(member: MemberRef<'k>) -> Key<'k> {
+        Key {
+            score: member.score(),
+            bytes: member.bytes(),
+            through: true,
+        }
+    }
+
+    /// The position among the members with the same score.
+    #[inline]
+    fn among_equals(&self) -> LexBound<'k> {
+        LexBound {
+            bytes: self.bytes,
+            through: self.through,
+        }
+    }
+}
+
 impl Probe for Key<'_> {
+    #[inline]
+    fn follows(&self, member: MemberRef<'_>) -> bool {
+        let score = member.score();
+        if score == self.score {
+            self.among_equals().follows(member)
+        } else {
+            score < self.score
+        }
+    }
+
     #[inline]
     fn position<const N: usize>(&self, from: usize, entries: &Entries<N>) -> usize {
         let scores = entries.scores();
@@ -47,13 +82,18 @@ impl Probe for Key<'_> {
         }
         let equal = partition(below, scores.len(), |at| scores[at] <= self.score);
         partition(below, equal, |at| {
-            let bytes = entries.bytes(at);
-            bytes < self.bytes || (self.through && bytes == self.bytes)
+            self.among_equals().follows(entries.member(at))
         })
     }
 }
 
 impl Probe for ScoreBound {
+    #[inline]
+    fn follows(&self, member: MemberRef<'_>) -> bool {
+        let score = member.score();
+        (score < self.score) | (self.through & (score == self.score))
+    }
+
     #[inline]
     fn position<const N: usize>(&self, from: usize, entries: &Entries<N>) -> usize {
         let scores = entries.scores();
@@ -67,18 +107,21 @@ impl Probe for ScoreBound {
 
 impl Probe for LexBound<'_> {
     #[inline]
+    fn follows(&self, member: MemberRef<'_>) -> bool {
+        let order = member.bytes().cmp(self.bytes);
+        order.is_lt() | (self.through & order.is_eq())
+    }
+
+    #[inline]
     fn position<const N: usize>(&self, from: usize, entries: &Entries<N>) -> usize {
-        partition(from, entries.len(), |at| {
-            let bytes = entries.bytes(at);
-            bytes < self.bytes || (self.through && bytes == self.bytes)
-        })
+        partition(from, entries.len(), |at| self.follows(entries.member(at)))
     }
 }
 
 /// Binary search for the first index in `low..high` for which `before` returns false. The loop selects each half
 /// without a branch, because the processor could not predict it.
 #[inline]
-fn partition(low: usize, high: usize, before: impl Fn(usize) -> bool) -> usize {
+pub(super) fn partition(low: usize, high: usize, before: impl Fn(usize) -> bool) -> usize {
     let (mut low, mut size) = (low, high.saturating_sub(low));
     while size > 0 {
         let half = size / 2;

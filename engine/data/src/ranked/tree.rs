@@ -1,11 +1,11 @@
 //! Public interface of the tree.
 
-use super::node::{Edge, FAN, Inner, LEAF, Leaf, Node, clamp, find_in_leaf, locate};
+use super::leaf::{LEAF, Leaf};
+use super::member::{MemberPtr, MemberRef};
+use super::node::{Edge, INNER_BYTES, Inner, LEAF_BYTES, Node, clamp};
 use super::probe::{Key, Probe};
 use super::walk::{Direction, Walk};
-use super::{MemberPtr, Ranked};
 use crate::defrag::Mover;
-use crate::table::size_class::size_class;
 use std::ops::Range;
 
 /// Order statistic tree.
@@ -13,8 +13,8 @@ use std::ops::Range;
 pub struct Tree {
     pub(super) root: Option<Node>,
     pub(super) len: usize,
-    /// Number of leaves, if there is a root.
-    pub(super) leaves: usize,
+    /// Memory of the nodes in bytes.
+    pub(super) allocated: usize,
 }
 
 impl Tree {
@@ -32,27 +32,22 @@ impl Tree {
     /// Inserts a member that is not in the tree yet. O(log n).
     ///
     /// # Safety
-    /// The member must stay alive, and its bytes unchanged, until it has been removed from the tree or the tree has
-    /// been dropped.
-    pub unsafe fn insert(&mut self, score: f64, member: MemberPtr) {
-        debug_assert!(!score.is_nan(), "scores are never NaN");
-        let entry = Ranked { score, member };
+    /// The member must stay alive until it has been removed from the tree or the tree has been dropped. Until then only
+    /// [`Tree::rescore`] may change it.
+    pub unsafe fn insert(&mut self, member: MemberPtr) {
         // SAFETY: the caller guarantees that the member is alive.
-        let bytes = unsafe { member.bytes() };
-        let key = Key {
-            score,
-            bytes,
-            through: false,
-        };
+        let key = Key::after(unsafe { member.get() });
+        debug_assert!(!key.score.is_nan(), "scores are never NaN");
         let edge = Edge {
             first: true,
             last: true,
         };
         let root = self.root.get_or_insert_with(|| {
-            self.leaves = 1;
-            Node::Leaf(Box::new(Leaf::EMPTY))
+            self.allocated = LEAF_BYTES;
+            Node::Leaf(Leaf::empty())
         });
-        if let Some(next) = root.insert(&key, entry, edge, &mut self.leaves) {
+        if let Some(next) = root.insert(&key, member, edge, &mut self.allocated) {
+            self.allocated += next.allocated() + INNER_BYTES;
             let mut above = Inner::empty();
             above.push(self.root.take().expect("the root was split"));
             above.push(next);
@@ -61,61 +56,76 @@ impl Tree {
         self.len += 1;
     }
 
-    /// Removes a member. O(log n).
-    pub fn remove(&mut self, score: f64, bytes: &[u8]) -> Option<MemberPtr> {
-        let through = Key {
-            score,
-            bytes,
-            through: true,
-        };
-        let member = self.root.as_mut()?.remove(&through, &mut self.leaves)?;
+    /// Removes a member. O(log n). Invariant: the tree contains it.
+    pub fn remove(&mut self, member: MemberRef<'_>) {
+        let root = self.root.as_mut().expect("the tree contains the member");
+        root.remove(&Key::after(member), member.ptr(), &mut self.allocated);
         self.len -= 1;
         self.lower_root();
-        Some(member)
     }
 
-    /// Changes the score of a member. O(log n). If the member stays within its leaf, which is usual for small changes,
-    /// only that leaf is written. Returns true if the member exists.
-    pub fn rescore(&mut self, old: f64, new: f64, bytes: &[u8]) -> bool {
-        debug_assert!(!new.is_nan(), "scores are never NaN");
-        let through = Key {
-            score: old,
-            bytes,
-            through: true,
-        };
-        let Some(mut node) = self.root.as_mut() else {
-            return false;
-        };
+    /// Changes the score in a member, and moves the member to its new rank. O(log n). If it stays within its leaf, which
+    /// is usual for small changes, only that leaf is written.
+    ///
+    /// # Safety
+    /// The tree contains the member, nothing borrows the member, and [`MemberRef::can_hold`] is true for the score.
+    pub unsafe fn rescore(&mut self, member: MemberPtr, score: f64) {
+        debug_assert!(!score.is_nan(), "scores are never NaN");
+        // SAFETY: the member is in the tree, so its owner keeps it alive until it is removed for good. No borrow of the
+        // member lasts until its score is written.
+        unsafe {
+            if self.move_within_leaf(member.get(), score) {
+                member.set_score(score);
+            } else {
+                self.remove(member.get());
+                member.set_score(score);
+                self.insert(member);
+            }
+        }
+    }
+
+    /// Moves a member to the place for a new score. Returns false, and does nothing, if that might concern an inner node.
+    fn move_within_leaf(&mut self, member: MemberRef<'_>, score: f64) -> bool {
+        let old = Key::after(member);
+        let mut node = self.root.as_mut().expect("the tree contains the member");
+        let is_root = matches!(node, Node::Leaf(_));
         let leaf = loop {
             match node {
                 Node::Leaf(leaf) => break leaf,
                 Node::Inner(inner) => {
-                    let at = inner.child_of(&through);
+                    let at = inner.child_of(&old);
+                    let firsts = inner.first_scores();
+                    let reaches_next = firsts.get(at + 1).is_some_and(|next| score >= *next);
+                    if score <= firsts[at] || reaches_next {
+                        return false;
+                    }
                     node = inner.child_mut(at);
                 }
             }
         };
-        let Some(from) = find_in_leaf(leaf, &through) else {
+        let from = leaf.index_of(member.ptr());
+        if from == 0 && !is_root {
             return false;
-        };
-        let member = leaf.get(from).member;
-        if let Some(to) = place_within(leaf, from, new, bytes) {
-            leaf.relocate(from, to, new);
-            return true;
         }
-        self.remove(old, bytes);
-        // SAFETY: the member was in the tree until now, so its owner keeps it alive until it is removed again.
-        unsafe { self.insert(new, member) };
+        // The member still has its old score, so it counts among those before the new position if it moves up.
+        let new = Key { score, ..old };
+        if score > old.score {
+            if from + 1 < leaf.len() && new.follows(leaf.get(from + 1)) {
+                leaf.relocate(from, leaf.position(&new) - 1);
+            }
+        } else if from > 0 && !new.follows(leaf.get(from - 1)) {
+            leaf.relocate(from, leaf.position(&new));
+        }
         true
     }
 
     /// Removes the members with these ranks and passes them to `gone` in order. O(log n) per affected leaf.
-    pub fn remove_ranks(&mut self, ranks: Range<usize>, mut gone: impl FnMut(Ranked)) {
+    pub fn remove_ranks(&mut self, ranks: Range<usize>, mut gone: impl FnMut(MemberPtr)) {
         let ranks = clamp(ranks, self.len);
         let mut left = ranks.len();
         while left > 0 {
             let Some(root) = &mut self.root else { return };
-            let removed = root.remove_run(ranks.start, left, &mut gone, &mut self.leaves);
+            let removed = root.remove_run(ranks.start, left, &mut gone, &mut self.allocated);
             left -= removed;
             self.len -= removed;
             self.lower_root();
@@ -128,7 +138,7 @@ impl Tree {
             let Some(root) = &mut self.root else { break };
             self.len -= root.drop_last_leaf();
             if root.width() == 0 {
-                self.root = None;
+                *self = Tree::default();
             }
         }
         self.root.is_none()
@@ -138,6 +148,7 @@ impl Tree {
         while let Some(root) = &self.root
             && root.width() <= usize::from(matches!(root, Node::Inner(_)))
         {
+            self.allocated -= root.allocated();
             self.root = match self.root.take() {
                 Some(Node::Inner(inner)) => inner.into_single(),
                 _ => None,
@@ -148,13 +159,25 @@ impl Tree {
     /// Number of members before a search position. O(log n).
     #[inline]
     pub fn rank(&self, probe: &impl Probe) -> usize {
+        self.descend(probe, |leaf| leaf.position(probe))
+    }
+
+    /// Number of members before this member. O(log n). Invariant: the tree contains it.
+    #[inline]
+    pub fn rank_of(&self, member: MemberRef<'_>) -> usize {
+        self.descend(&Key::after(member), |leaf| leaf.index_of(member.ptr()))
+    }
+
+    /// Finds the leaf of a search position. Returns the rank of the index that `index` chooses there.
+    #[inline]
+    fn descend(&self, probe: &impl Probe, index: impl FnOnce(&Leaf) -> usize) -> usize {
         let Some(mut node) = self.root.as_ref() else {
             return 0;
         };
         let mut before = 0;
         loop {
             match node {
-                Node::Leaf(leaf) => return before + leaf.position(probe),
+                Node::Leaf(leaf) => return before + index(leaf),
                 Node::Inner(inner) => {
                     let at = inner.child_of(probe);
                     before += inner.counts()[..at].iter().sum::<usize>();
@@ -162,13 +185,6 @@ impl Tree {
                 }
             }
         }
-    }
-
-    /// Returns the member with this rank. O(log n).
-    pub fn select(&self, rank: usize) -> Option<(f64, &[u8])> {
-        let root = self.root.as_ref().filter(|_| rank < self.len)?;
-        let (leaf, at) = locate(root, rank);
-        Some((leaf.scores()[at], leaf.bytes(at)))
     }
 
     /// Iterates over the members with these ranks in ascending order. O(log n) for the first member of each leaf, O(1)
@@ -190,12 +206,9 @@ impl Tree {
         )
     }
 
-    /// Memory of the nodes in bytes. Inner nodes take only a twentieth of it, and count as two thirds full.
+    /// Memory of the nodes in bytes.
     pub fn allocated(&self) -> usize {
-        self.root.as_ref().map_or(0, |_| {
-            let inner = (self.leaves - 1).div_ceil(FAN * 2 / 3);
-            self.leaves * size_class(size_of::<Leaf>()) + inner * size_class(size_of::<Inner>())
-        })
+        self.allocated
     }
 
     /// Moves the nodes on the way to the member of this rank; see [`crate::defrag`]. Returns the first rank of the next leaf.
@@ -203,22 +216,4 @@ impl Tree {
         let root = self.root.as_mut().filter(|_| rank < self.len)?;
         Some(root.defrag(rank, mover)).filter(|next| *next < self.len)
     }
-}
-
-/// Returns the index in its leaf where a member belongs after a change of its score. Returns None if the member is or
-/// becomes the first or the last of the leaf, because other nodes are then affected, too.
-fn place_within(leaf: &Leaf, from: usize, score: f64, bytes: &[u8]) -> Option<usize> {
-    let last = leaf.len() - 1;
-    if from == 0 || from == last || leaf.len() > LEAF {
-        return None;
-    }
-    let key = Key {
-        score,
-        bytes,
-        through: false,
-    };
-    let before = leaf.position(&key);
-    // If the member moves up, it is itself counted among the members before the new position.
-    let to = before.checked_sub(usize::from(before > from))?;
-    (to > 0 && to < last).then_some(to)
 }

@@ -1,6 +1,8 @@
 //! Iterator over the members of a tree in either direction.
 
-use super::node::{Leaf, Node, locate};
+use super::leaf::Leaf;
+use super::member::MemberRef;
+use super::node::{Node, locate};
 use std::ops::Range;
 
 /// Number of members that are prefetched ahead of the current one.
@@ -12,7 +14,7 @@ pub(super) enum Direction {
     Downwards,
 }
 
-/// Iterator over (score, bytes).
+/// Iterator over members.
 pub struct Walk<'t> {
     root: Option<&'t Node>,
     /// Ranks that have not been returned yet.
@@ -61,19 +63,16 @@ impl<'t> Walk<'t> {
 
     #[inline]
     fn prefetch(&self, leaf: &Leaf, ahead: usize) {
-        let members = leaf.members();
         let at = match self.direction {
-            Direction::Upwards => members.len() - self.left + ahead,
+            Direction::Upwards => leaf.len() - self.left + ahead,
             Direction::Downwards => (self.left - 1).wrapping_sub(ahead),
         };
-        if let Some(member) = members.get(at) {
-            member.prefetch();
-        }
+        leaf.prefetch(at);
     }
 }
 
 impl<'t> Iterator for Walk<'t> {
-    type Item = (f64, &'t [u8]);
+    type Item = MemberRef<'t>;
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
@@ -96,7 +95,7 @@ impl<'t> Iterator for Walk<'t> {
             }
         };
         self.left -= 1;
-        Some((leaf.scores()[at], leaf.bytes(at)))
+        Some(leaf.get(at))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {

@@ -222,7 +222,7 @@ impl SortedSet {
     /// Reverses [`SortedSet::take_ranks`].
     pub fn put_back(&mut self, members: TakenMembers, limits: &Limits, seed: HashSeed) {
         for member in members.0 {
-            self.insert(member.score(), member.bytes(), limits, seed);
+            self.insert(member.get().score(), member.get().bytes(), limits, seed);
         }
     }
 
@@ -258,10 +258,9 @@ pub struct TakenMembers(Vec<MemberBox>);
 impl TakenMembers {
     /// Their approximate memory in bytes.
     pub fn allocated(&self) -> usize {
-        let overhead = size_of::<MemberBox>() + size_of::<f64>();
         self.0
             .iter()
-            .map(|member| overhead + member.bytes().len())
+            .map(|member| size_of::<MemberBox>() + member.get().allocated())
             .sum()
     }
 }

@@ -2,15 +2,15 @@
 //!
 //! The table owns the members, and the tree points to them; see [`crate::ranked`].
 //!
-//! Invariant: table and tree contain the same members with the same scores.
+//! Invariant: table and tree contain the same members.
 
 use super::addition::{Added, Addition, Condition, NotANumber};
 use super::past::Past;
 use super::range::{LexEnd, LexRange, ScoreRange};
 use crate::defrag::Mover;
 use crate::packed::element::Element;
-use crate::ranked::member::MemberBox;
-use crate::ranked::{Key, LexBound, MemberPtr, Ranked, Tree};
+use crate::ranked::member::{MemberBox, MemberMut};
+use crate::ranked::{LexBound, MemberPtr, Tree};
 use crate::table::past::PastReads;
 use crate::table::{HashSeed, Table};
 use std::ops::Range;
@@ -43,10 +43,10 @@ impl Indexed {
         seed: HashSeed,
     ) -> Option<Indexed> {
         let mut table = Table::with_capacity(members.len(), seed);
-        let mut ranked: Vec<Ranked> = Vec::with_capacity(members.len());
+        let mut ranked: Vec<MemberPtr> = Vec::with_capacity(members.len());
         for (member, score) in members {
             let member = member.with_bytes(|bytes| add_to(&mut table, score, bytes))?;
-            ranked.push(Ranked { score, member });
+            ranked.push(member);
         }
         // SAFETY: the members are in order. The table keeps each of them until `remove` or `remove_ranks` has removed
         // it from the tree.
@@ -86,25 +86,30 @@ impl Indexed {
         } else {
             self.table.get_or_insert(member, || {
                 let item = MemberBox::new(score, member);
-                new = Some(item.ptr());
+                new = Some(item.get().ptr());
                 item
             })
         };
         if let Some(new) = new {
             self.note(member, None, Some(score));
             // SAFETY: the table keeps the member until `remove` or `remove_ranks` has removed it from the tree.
-            unsafe { self.tree.insert(score, new) };
+            unsafe { self.tree.insert(new) };
             return Ok(Added::New(score));
         }
-        let Some(mut found) = found else {
+        let Some(found) = found else {
             return Ok(Added::Nothing);
         };
-        let old = found.score();
+        let old = found.get().score();
         let added = addition.of_existing(old, score)?;
         if let Added::Moved(new) = added {
-            found.set_score(new);
+            if found.get().can_hold(new) {
+                // SAFETY: the tree contains each member of the table, and both are borrowed exclusively.
+                unsafe { self.tree.rescore(found.get().ptr(), new) };
+            } else {
+                let (before, after) = reallocate(found, new, &mut self.tree);
+                self.table.resized(before, after);
+            }
             self.note(member, Some(old), Some(new));
-            self.tree.rescore(old, new, member);
         }
         Ok(added)
     }
@@ -112,21 +117,16 @@ impl Indexed {
     pub(super) fn remove(&mut self, member: &[u8]) -> Option<f64> {
         // The member is freed when this function returns, which is after its removal from the tree.
         let item = self.table.remove(member)?;
-        let score = item.score();
+        let score = item.get().score();
         self.note(member, Some(score), None);
-        self.tree.remove(score, member);
+        self.tree.remove(item.get());
         Some(score)
     }
 
     #[inline]
     pub(super) fn rank(&self, member: &[u8]) -> Option<(usize, f64)> {
-        let score = self.score(member)?;
-        let key = Key {
-            score,
-            bytes: member,
-            through: false,
-        };
-        Some((self.tree.rank(&key), score))
+        let member = self.table.get(member)?;
+        Some((self.tree.rank_of(member), member.score()))
     }
 
     #[inline]
@@ -157,11 +157,12 @@ impl Indexed {
         mut take: impl FnMut(MemberBox),
     ) -> usize {
         let before = self.len();
-        let mut gone: Vec<Ranked> = Vec::new();
-        self.tree.remove_ranks(ranks, |entry| gone.push(entry));
-        for Ranked { score, member } in gone {
+        let mut gone: Vec<MemberPtr> = Vec::new();
+        self.tree.remove_ranks(ranks, |member| gone.push(member));
+        for member in gone {
             // SAFETY: the table still owns the member. It is freed only after `remove` has returned it below.
-            let bytes = unsafe { member.bytes() };
+            let member = unsafe { member.get() };
+            let (score, bytes) = (member.score(), member.bytes());
             self.note(bytes, Some(score), None);
             if let Some(owned) = self.table.remove(bytes) {
                 take(owned);
@@ -253,12 +254,23 @@ impl PastReads for Indexed {
     }
 }
 
+/// Replaces a member by a copy with a score that needs another layout. Returns its memory in bytes before and after.
+fn reallocate(member: MemberMut<'_>, score: f64, tree: &mut Tree) -> (usize, usize) {
+    let copy = MemberBox::new(score, member.get().bytes());
+    let (address, after) = (copy.get().ptr(), copy.get().allocated());
+    let old = member.replace(copy);
+    tree.remove(old.get());
+    // SAFETY: the table keeps the copy until it has been removed from the tree.
+    unsafe { tree.insert(address) };
+    (old.get().allocated(), after)
+}
+
 /// Adds a member to the table. Returns None if it exists already.
 fn add_to(table: &mut Table<MemberBox>, score: f64, bytes: &[u8]) -> Option<MemberPtr> {
     let mut new = None;
     table.get_or_insert(bytes, || {
         let item = MemberBox::new(score, bytes);
-        new = Some(item.ptr());
+        new = Some(item.get().ptr());
         item
     });
     new
@@ -269,7 +281,7 @@ impl Clone for Indexed {
     fn clone(&self) -> Indexed {
         let members = self.tree.walk(0..self.len());
         Indexed::from_sorted(
-            members.map(|(score, bytes)| (Element::Bytes(bytes), score)),
+            members.map(|member| (Element::Bytes(member.bytes()), member.score())),
             self.table.seed(),
         )
     }

@@ -348,5 +348,5 @@ fn memory_per_member_is_small() {
         set.insert(f64::from(n), member.as_bytes(), &limits, HashSeed(1));
     }
     let each = set.allocated() / set.len();
-    assert!(each <= 70, "{each} bytes a member");
+    assert!(each <= 36, "{each} bytes a member");
 }

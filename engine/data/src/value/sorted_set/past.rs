@@ -75,7 +75,8 @@ impl Past {
             })
         });
         let mut last = None;
-        for (score, member) in tree.walk_back(0..ahead).take(BATCH) {
+        for member in tree.walk_back(0..ahead).take(BATCH) {
+            let (score, member) = (member.score(), member.bytes());
             if self.former.pass(member) {
                 self.left -= 1;
                 reader(member, score);

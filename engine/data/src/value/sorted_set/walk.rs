@@ -21,7 +21,7 @@ impl<'a> Iterator for Walk<'a> {
             Walk::Packed(pairs) => pairs.next(),
             Walk::Indexed(walk) => walk
                 .next()
-                .map(|(score, bytes)| (Element::Bytes(bytes), score)),
+                .map(|member| (Element::Bytes(member.bytes()), member.score())),
         }
     }
 
