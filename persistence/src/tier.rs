@@ -175,6 +175,10 @@ impl<'a> Stored<'a> {
                 Value::List(list) if list.listpack().is_some() == is_general => {
                     Value::List(Box::new(List::packed_if(list.nodes(), |_| !is_general)))
                 }
+                Value::SortedSet(mut set) if is_general && self.extra.is_empty() => {
+                    set.pack_if_few();
+                    Value::SortedSet(set)
+                }
                 Value::Stream(mut stream) => {
                     let mut turns = self
                         .extra

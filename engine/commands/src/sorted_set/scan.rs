@@ -14,6 +14,8 @@ use engine::command::spec::{Argument, Command, Docs};
 use engine::resp::double::{DoubleText, precise_text};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
+use engine::value::Encoding;
+use engine::value::collection::Collection;
 use engine::value::sorted_set::SortedSet;
 
 pub(super) const ZSCAN: Command = walk(
@@ -48,6 +50,7 @@ fn zscan(
         return Ok(());
     };
     let (options, with_scores) = ScanOptions::parse_for_pairs(args, 3, "noscores")?;
+    let is_skiplist = set.encoding() == Encoding::Skiplist;
     write_step(reply, |reply| {
         let mut elements = 0;
         let next = set.scan(from, options.count, &mut |member, score| {
@@ -57,8 +60,8 @@ fn zscan(
             reply_element(reply, member);
             match with_scores {
                 false => {}
-                // For indexed sets ZSCAN prints scores with 17 digits, unlike all other commands. Redis does the same.
-                true if set.is_indexed() => reply.bulk(precise_text(score).as_bytes()),
+                // For a skiplist ZSCAN prints scores with 17 digits, unlike all other commands. Redis does the same.
+                true if is_skiplist => reply.bulk(precise_text(score).as_bytes()),
                 true => reply.bulk(DoubleText::new(score).as_bytes()),
             }
             elements += 1 + usize::from(with_scores);

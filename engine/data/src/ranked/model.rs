@@ -316,11 +316,7 @@ fn sorted_insertions_fill_the_leaves() {
             both.insert(if down { -score } else { score }, &name(n));
         }
         both.check();
-        assert!(
-            both.tree.allocated() < 75_000,
-            "{}",
-            both.tree.allocated()
-        );
+        assert!(both.tree.allocated() < 75_000, "{}", both.tree.allocated());
     }
 }
 

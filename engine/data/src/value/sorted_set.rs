@@ -3,7 +3,7 @@
 //! A small sorted set is a listpack of alternating members and scores ("listpack"). With more than
 //! `zset-max-listpack-entries` members, or a member longer than `zset-max-listpack-value` bytes, it becomes a table by
 //! member and a tree by rank. Its encoding is then "skiplist", the name of Redis's large form. It never becomes small
-//! again.
+//! again. A set of a few members with a long one also reports "skiplist", as in Redis, but stays packed.
 //!
 //! Scores are never NaN. Ranges of scores and members are converted to ranges of ranks: [`SortedSet::ranks_by_score`]
 //! finds the scores from 3 to 5, for example, and [`SortedSet::walk`] iterates over them. So the length of a reply is
@@ -30,7 +30,7 @@ use crate::table::past::PastReads;
 use crate::thin::ThinBox;
 use crate::value::Encoding;
 use indexed::Indexed;
-use packed::Packed;
+use packed::{Packed, Scores, limits_of_few};
 use std::fmt;
 use std::ops::Range;
 
@@ -46,6 +46,8 @@ pub struct SortedSet(Form);
 #[derive(Clone)]
 enum Form {
     Packed(Packed),
+    /// A few members, of which one is or was too long for Redis's listpack. Outside the process it is a skiplist.
+    Few(Packed),
     Indexed(ThinBox<Indexed>),
 }
 
@@ -54,7 +56,7 @@ impl SortedSet {
     pub fn table_seed(&self) -> Option<HashSeed> {
         match &self.0 {
             Form::Indexed(indexed) => Some(indexed.seed()),
-            Form::Packed(_) => None,
+            Form::Packed(_) | Form::Few(_) => None,
         }
     }
 
@@ -71,11 +73,11 @@ impl SortedSet {
         Some(set)
     }
 
-    /// Returns the listpack of a small sorted set.
+    /// Returns the listpack of a sorted set that has this encoding.
     pub fn listpack(&self) -> Option<&Listpack> {
         match &self.0 {
             Form::Packed(packed) => Some(packed.listpack()),
-            Form::Indexed(_) => None,
+            Form::Few(_) | Form::Indexed(_) => None,
         }
     }
 
@@ -83,7 +85,7 @@ impl SortedSet {
     #[inline]
     pub fn score(&self, member: &[u8]) -> Option<f64> {
         match &self.0 {
-            Form::Packed(packed) => packed.score(member),
+            Form::Packed(packed) | Form::Few(packed) => packed.score(member),
             Form::Indexed(indexed) => indexed.score(member),
         }
     }
@@ -119,13 +121,25 @@ impl SortedSet {
         loop {
             match &mut self.0 {
                 Form::Packed(packed) => {
-                    if let Some(added) = packed.add(score, member, addition, limits)? {
+                    if let Some(added) =
+                        packed.add(score, member, addition, limits, Scores::Portable)?
+                    {
                         return Ok(added);
                     }
+                    // The next round converts the set if it is too large for that form, too.
+                    self.0 = Form::Few(std::mem::take(packed));
+                }
+                Form::Few(packed) => {
+                    let limits = &limits_of_few(limits);
+                    if let Some(added) =
+                        packed.add(score, member, addition, limits, Scores::Exact)?
+                    {
+                        return Ok(added);
+                    }
+                    self.convert(seed);
                 }
                 Form::Indexed(indexed) => return indexed.add(score, member, addition),
             }
-            self.convert(seed);
         }
     }
 
@@ -139,7 +153,7 @@ impl SortedSet {
     #[inline]
     pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
         match &mut self.0 {
-            Form::Packed(packed) => packed.remove(member),
+            Form::Packed(packed) | Form::Few(packed) => packed.remove(member),
             Form::Indexed(indexed) => indexed.remove(member),
         }
     }
@@ -148,7 +162,7 @@ impl SortedSet {
     #[inline]
     pub fn rank(&self, member: &[u8]) -> Option<(usize, f64)> {
         match &self.0 {
-            Form::Packed(packed) => packed.rank(member),
+            Form::Packed(packed) | Form::Few(packed) => packed.rank(member),
             Form::Indexed(indexed) => indexed.rank(member),
         }
     }
@@ -157,7 +171,7 @@ impl SortedSet {
     #[inline]
     pub fn ranks_by_score(&self, range: &ScoreRange) -> Range<usize> {
         match &self.0 {
-            Form::Packed(packed) => packed.ranks_by_score(range),
+            Form::Packed(packed) | Form::Few(packed) => packed.ranks_by_score(range),
             Form::Indexed(indexed) => indexed.ranks_by_score(range),
         }
     }
@@ -167,7 +181,7 @@ impl SortedSet {
     #[inline]
     pub fn ranks_by_lex(&self, range: &LexRange<'_>) -> Range<usize> {
         match &self.0 {
-            Form::Packed(packed) => packed.ranks_by_lex(range),
+            Form::Packed(packed) | Form::Few(packed) => packed.ranks_by_lex(range),
             Form::Indexed(indexed) => indexed.ranks_by_lex(range),
         }
     }
@@ -177,7 +191,7 @@ impl SortedSet {
     #[inline]
     pub fn walk(&self, ranks: Range<usize>) -> Walk<'_> {
         match &self.0 {
-            Form::Packed(packed) => Walk::Packed(packed.walk(ranks)),
+            Form::Packed(packed) | Form::Few(packed) => Walk::Packed(packed.walk(ranks)),
             Form::Indexed(indexed) => Walk::Indexed(indexed.tree().walk(ranks)),
         }
     }
@@ -186,7 +200,7 @@ impl SortedSet {
     #[inline]
     pub fn walk_back(&self, ranks: Range<usize>) -> Walk<'_> {
         match &self.0 {
-            Form::Packed(packed) => Walk::Packed(packed.walk_back(ranks)),
+            Form::Packed(packed) | Form::Few(packed) => Walk::Packed(packed.walk_back(ranks)),
             Form::Indexed(indexed) => Walk::Indexed(indexed.tree().walk_back(ranks)),
         }
     }
@@ -204,7 +218,7 @@ impl SortedSet {
     /// Removes the members with these ranks. Returns how many it removed.
     pub fn remove_ranks(&mut self, ranks: Range<usize>) -> usize {
         match &mut self.0 {
-            Form::Packed(packed) => packed.remove_ranks(ranks),
+            Form::Packed(packed) | Form::Few(packed) => packed.remove_ranks(ranks),
             Form::Indexed(indexed) => indexed.remove_ranks(ranks, drop),
         }
     }
@@ -230,7 +244,7 @@ impl SortedSet {
     /// is visited in one step.
     pub fn scan(&self, cursor: u64, count: u64, visit: &mut dyn FnMut(Element<'_>, f64)) -> u64 {
         match &self.0 {
-            Form::Packed(_) => {
+            Form::Packed(_) | Form::Few(_) => {
                 self.iter().for_each(|(member, score)| visit(member, score));
                 0
             }
@@ -244,8 +258,28 @@ impl SortedSet {
         matches!(self.0, Form::Indexed(_))
     }
 
+    /// Packs the members if they are few, without a change of the encoding. That restores a set whose encoding was
+    /// "skiplist" although it had no [`SortedSet::table_seed`].
+    pub fn pack_if_few(&mut self) {
+        let Form::Indexed(indexed) = &self.0 else {
+            return;
+        };
+        let limits = limits_of_few(&Limits::default());
+        let is_short = |member: Element<'_>| member.len() as u64 <= limits.zset_max_listpack_value;
+        if indexed.len() as u64 <= limits.zset_max_listpack_entries
+            && self.iter().all(|(member, _)| is_short(member))
+        {
+            let mut draft = Draft::with_capacity(indexed.len());
+            for (member, score) in self.iter() {
+                member.with_bytes(|bytes| draft.push(score, bytes));
+            }
+            let packed = Packed::from_sorted(draft.iter(), indexed.allocated(), Scores::Exact);
+            self.0 = Form::Few(packed);
+        }
+    }
+
     fn convert(&mut self, seed: HashSeed) {
-        if let Form::Packed(packed) = &self.0 {
+        if let Form::Packed(packed) | Form::Few(packed) = &self.0 {
             let members = packed.walk(0..packed.len());
             self.0 = Form::Indexed(ThinBox::new(Indexed::from_sorted(members, seed)));
         }
@@ -281,7 +315,7 @@ impl Collection for SortedSet {
     #[inline]
     fn len(&self) -> usize {
         match &self.0 {
-            Form::Packed(packed) => packed.len(),
+            Form::Packed(packed) | Form::Few(packed) => packed.len(),
             Form::Indexed(indexed) => indexed.len(),
         }
     }
@@ -289,13 +323,13 @@ impl Collection for SortedSet {
     fn encoding(&self) -> Encoding {
         match &self.0 {
             Form::Packed(_) => Encoding::Listpack,
-            Form::Indexed(_) => Encoding::Skiplist,
+            Form::Few(_) | Form::Indexed(_) => Encoding::Skiplist,
         }
     }
 
     fn allocated(&self) -> usize {
         match &self.0 {
-            Form::Packed(packed) => packed.listpack().allocated(),
+            Form::Packed(packed) | Form::Few(packed) => packed.listpack().allocated(),
             Form::Indexed(indexed) => indexed.allocated(),
         }
     }
@@ -303,21 +337,21 @@ impl Collection for SortedSet {
     #[inline]
     fn first_address(&self) -> *const u8 {
         match &self.0 {
-            Form::Packed(packed) => packed.listpack().address(),
+            Form::Packed(packed) | Form::Few(packed) => packed.listpack().address(),
             Form::Indexed(indexed) => indexed.pointer().cast(),
         }
     }
 
     fn release_some(&mut self, elements: usize) -> bool {
         match &mut self.0 {
-            Form::Packed(_) => true,
+            Form::Packed(_) | Form::Few(_) => true,
             Form::Indexed(indexed) => indexed.release_some(elements),
         }
     }
 
     fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
         match &mut self.0 {
-            Form::Packed(packed) => packed.defrag(mover),
+            Form::Packed(packed) | Form::Few(packed) => packed.defrag(mover),
             Form::Indexed(indexed) => {
                 if cursor == 0 {
                     indexed.defrag_box(mover);
@@ -330,14 +364,14 @@ impl Collection for SortedSet {
     fn past_reads(&self) -> Option<&dyn PastReads> {
         match &self.0 {
             Form::Indexed(indexed) => Some(&**indexed),
-            Form::Packed(_) => None,
+            Form::Packed(_) | Form::Few(_) => None,
         }
     }
 
     fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
         match &mut self.0 {
             Form::Indexed(indexed) => Some(&mut **indexed),
-            Form::Packed(_) => None,
+            Form::Packed(_) | Form::Few(_) => None,
         }
     }
 }

@@ -291,6 +291,38 @@ fn payloads_equal_those_of_the_reference() {
 }
 
 #[test]
+fn sorted_sets_come_back_with_their_form_and_all_bits() {
+    use crate::tier::CODEC;
+    let scores = [-0.0, 0.1, -3.0, 1.7e12, 5e-324, 2e19, f64::NEG_INFINITY];
+    let members = |value: &Value| {
+        let Value::SortedSet(set) = value else {
+            panic!("the value is a sorted set")
+        };
+        let members = set
+            .iter()
+            .map(|(member, score)| (member.to_vec(), score.to_bits()));
+        (set.encoding(), set.is_indexed(), Vec::from_iter(members))
+    };
+    for count in [1, 3, 400] {
+        let name = |number: usize| match number % 4 {
+            0 => format!("{number:x>150}"),
+            1 => format!("{number:08x}-58cc-4372-a567-0e02b2c3d479"),
+            2 => format!("{number:08X}-58cc-4372-A567-0E02B2C3D479"),
+            _ => format!("{number:03}"),
+        };
+        let pair = |number: usize| (scores[number % scores.len()], name(number).into_bytes());
+        let value = sorted_set(&Vec::from_iter((0..count).map(pair)));
+        let payload = dump(value.as_ref(), Version::V12, true);
+        assert_eq!(payload[0], 5, "Redis has no listpack with such a member");
+        assert_eq!(members(&round_trip(&value, Version::V12)), members(&value));
+        let mut record = Vec::new();
+        (CODEC.encode)(value.as_ref(), &mut record);
+        let decoded = (CODEC.decode)(&record, SEED).expect("the record is whole");
+        assert_eq!(members(&decoded), members(&value));
+    }
+}
+
+#[test]
 fn footers_are_verified() {
     let whole = sealed(b"\0\x01a", 12);
     assert_eq!(verify(&whole, Check::Whole), Ok(&b"\0\x01a"[..]));

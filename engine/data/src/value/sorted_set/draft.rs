@@ -4,7 +4,7 @@
 //! offsets.
 
 use super::indexed::Indexed;
-use super::packed::Packed;
+use super::packed::{Packed, Scores, limits_of_few};
 use super::{Form, SortedSet};
 use crate::limits::Limits;
 use crate::packed::element::Element;
@@ -135,12 +135,17 @@ impl Draft {
             .bytes
             .len()
             .saturating_add(self.len().saturating_mul(40));
-        let is_small = self.len() as u64 <= limits.zset_max_listpack_entries
-            && u64::from(longest.unwrap_or(0)) <= limits.zset_max_listpack_value
-            && room <= Listpack::MAX_BYTES;
-        if is_small {
-            let set = || SortedSet(Form::Packed(Packed::from_sorted(self.iter(), room)));
-            return is_distinct(&self).then(set);
+        let fits = |limits: &Limits| {
+            self.len() as u64 <= limits.zset_max_listpack_entries
+                && u64::from(longest.unwrap_or(0)) <= limits.zset_max_listpack_value
+                && room <= Listpack::MAX_BYTES
+        };
+        let packed = |scores| Packed::from_sorted(self.iter(), room, scores);
+        if fits(limits) {
+            return is_distinct(&self).then(|| SortedSet(Form::Packed(packed(Scores::Portable))));
+        }
+        if fits(&limits_of_few(limits)) {
+            return is_distinct(&self).then(|| SortedSet(Form::Few(packed(Scores::Exact))));
         }
         let members = self
             .iter()

@@ -7,6 +7,7 @@ use super::{
 use crate::limits::Limits;
 use crate::packed::listpack::Listpack;
 use crate::table::HashSeed;
+use crate::value::Encoding;
 use crate::value::collection::Collection;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ enum Step {
     Walk(usize, usize),
     Clone,
     Rebuild,
+    Pack,
 }
 
 fn score() -> impl Strategy<Value = f64> {
@@ -32,6 +34,8 @@ fn score() -> impl Strategy<Value = f64> {
         1 => Just(f64::INFINITY),
         1 => Just(f64::NEG_INFINITY),
         1 => Just(1e300),
+        1 => Just(-0.0),
+        2 => (any::<i64>(), 0..64).prop_map(|(bits, shift)| (bits >> shift) as f64),
     ]
 }
 
@@ -64,13 +68,16 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (0..20_usize, 0..20_usize).prop_map(|(s, n)| Step::Walk(s, n)),
         1 => Just(Step::Clone),
         1 => Just(Step::Rebuild),
+        1 => Just(Step::Pack),
     ]
 }
 
-/// Name of a member. Some are integers, some are too long for a listpack.
+/// Name of a member. Some are integers, some are too long for a listpack, and one is too long for any packed set.
 fn name(number: u8) -> Vec<u8> {
     match number % 4 {
         0 => number.to_string().into_bytes(),
+        3 if number == 23 => vec![number; 600],
+        2 if number > 16 => vec![number; 200],
         3 if number > 16 => vec![number; 12],
         _ => format!("m{number}").into_bytes(),
     }
@@ -132,6 +139,9 @@ impl Both {
             .add(score, member, addition, &self.limits, HashSeed(1));
         assert_eq!(added, expected);
         if let Ok(Added::New(score) | Added::Moved(score)) = added {
+            // Only a listpack loses the sign of -0.
+            let is_listpack = self.set.encoding() == Encoding::Listpack;
+            let score = if is_listpack { score + 0.0 } else { score };
             self.model.insert(member.to_vec(), score);
         }
     }
@@ -143,6 +153,7 @@ impl Both {
         }
         self.set = draft.into_set(&self.limits, HashSeed(1));
         if let Some(pack) = self.set.listpack() {
+            self.model.values_mut().for_each(|score| *score += 0.0);
             let pack = Listpack::from_bytes(pack.bytes().to_vec()).expect("it is a listpack");
             let again = SortedSet::from_listpack(pack, &self.limits, HashSeed(1));
             self.set = again.expect("it is a sorted set");
@@ -179,6 +190,7 @@ impl Both {
             Step::Walk(start, count) => self.check_walk(start, count),
             Step::Clone => self.set = self.set.clone(),
             Step::Rebuild => self.rebuild(),
+            Step::Pack => self.set.pack_if_few(),
         }
     }
 
@@ -211,7 +223,10 @@ impl Both {
         assert_eq!(flatten(self.set.iter()), flat);
         for (rank, (member, score)) in flat.iter().enumerate() {
             assert_eq!(self.set.rank(member), Some((rank, *score)));
-            assert_eq!(self.set.score(member), Some(*score));
+            assert_eq!(
+                self.set.score(member).map(f64::to_bits),
+                Some(score.to_bits())
+            );
         }
         assert_eq!(self.set.rank(b"missing"), None);
         let mut seen = BTreeMap::new();
@@ -317,6 +332,36 @@ fn the_limits_determine_the_form() {
 }
 
 #[test]
+fn a_few_long_members_stay_packed() {
+    let mut both = Both::new();
+    for number in 0..9 {
+        both.add(
+            f64::from(number) + 0.25,
+            &[number; 150],
+            Addition::default(),
+        );
+        assert_eq!(both.set.encoding(), Encoding::Skiplist);
+        assert!(both.set.listpack().is_none());
+        assert_eq!(both.set.is_indexed(), number == 8);
+        both.rebuild();
+        assert_eq!(both.set.is_indexed(), number == 8);
+        both.check();
+    }
+}
+
+#[test]
+fn a_score_that_changes_its_width_is_accounted_for() {
+    let mut both = Both::new();
+    both.take(Step::AddMany(30));
+    let before = both.set.allocated();
+    for (score, more) in [(0.5, 8), (1e18, 8), (-7.0, 0)] {
+        both.add(score, b"many1", Addition::default());
+        assert_eq!(both.set.allocated(), before + more);
+        both.check();
+    }
+}
+
+#[test]
 fn invalid_listpacks_are_rejected() {
     let of = |elements: &[&str]| {
         let mut pack = Listpack::new();
@@ -330,6 +375,7 @@ fn invalid_listpacks_are_rejected() {
         &["a"][..],
         &["a", "x"],
         &["a", "nan"],
+        &["a", "\x0012345678"],
         &["a", "2", "b", "1"],
         &["b", "1", "a", "1"],
         &["a", "1", "a", "2"],

@@ -1,6 +1,6 @@
 //! Small form of a sorted set: a listpack of alternating members and scores in ascending order, byte for byte as in
 //! Redis 7.2. A score that is a whole number is stored as an integer (so -0 loses its sign), any other as its decimal
-//! text.
+//! text. A listpack that never leaves the process has a zero byte and the bits of the `f64` instead; see [`Scores`].
 
 use super::addition::{Added, Addition, Condition, NotANumber};
 use super::range::{LexEnd, LexRange, ScoreRange};
@@ -16,6 +16,29 @@ use std::ops::Range;
 
 /// Upper bound in bytes of a score and the framing of a member and its score.
 const FRAME: usize = 64;
+
+/// Greatest number of members in a set that stays packed although some are too long for Redis's listpack.
+const MAX_FEW_MEMBERS: u64 = 8;
+/// Greatest length in bytes of a member of such a set. With longer members, a table and a tree would add little.
+const MAX_FEW_MEMBER_BYTES: u64 = 512;
+
+/// Returns the limits of a set that stays packed although Redis would make it a skiplist.
+pub(super) fn limits_of_few(limits: &Limits) -> Limits {
+    Limits {
+        zset_max_listpack_entries: limits.zset_max_listpack_entries.min(MAX_FEW_MEMBERS),
+        zset_max_listpack_value: MAX_FEW_MEMBER_BYTES,
+        ..*limits
+    }
+}
+
+/// How new scores are stored. Readers understand both ways.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scores {
+    /// As Redis stores them in a listpack.
+    Portable,
+    /// With all their bits, as in a skiplist: -0 keeps its sign, and fractions need no parsing.
+    Exact,
+}
 
 /// Small form of a sorted set. Invariant: the listpack alternates members and scores, in ascending order.
 #[derive(Clone, Default)]
@@ -48,11 +71,12 @@ impl Packed {
     pub(super) fn from_sorted<'a>(
         members: impl Iterator<Item = (f64, &'a [u8])>,
         bytes: usize,
+        scores: Scores,
     ) -> Packed {
         let mut pack = Listpack::with_capacity(bytes);
         for (score, member) in members {
             pack.push_back(member);
-            push_score(score, |element| pack.push_back(element));
+            push_score(score, scores, |element| pack.push_back(element));
         }
         pack.shrink();
         Packed(pack)
@@ -100,11 +124,12 @@ impl Packed {
         member: &[u8],
         addition: Addition,
         limits: &Limits,
+        scores: Scores,
     ) -> Result<Option<Added>, NotANumber> {
         if let Some(at) = self.0.find(member, 1) {
             let added = addition.of_existing(self.score_at(at), score)?;
             if let Added::Moved(new) = added {
-                self.rescore(at, new, member);
+                self.rescore(at, new, member, scores);
             }
             return Ok(Some(added));
         }
@@ -117,19 +142,19 @@ impl Packed {
         if !has_room {
             return Ok(None);
         }
-        self.insert(score, member);
+        self.insert(score, member, scores);
         Ok(Some(Added::New(score)))
     }
 
-    fn insert(&mut self, score: f64, member: &[u8]) {
+    fn insert(&mut self, score: f64, member: &[u8], scores: Scores) {
         match self.place(score, member) {
             Some(at) => {
-                push_score(score, |element| self.0.insert_before(at, element));
+                push_score(score, scores, |element| self.0.insert_before(at, element));
                 self.0.insert_before(at, member);
             }
             None => {
                 self.0.push_back(member);
-                push_score(score, |element| self.0.push_back(element));
+                push_score(score, scores, |element| self.0.push_back(element));
             }
         }
     }
@@ -154,17 +179,17 @@ impl Packed {
 
     /// Changes the score of the member at `at`. Overwrites it in place if the member stays between its neighbours,
     /// otherwise moves the member.
-    fn rescore(&mut self, at: Cursor, score: f64, member: &[u8]) {
+    fn rescore(&mut self, at: Cursor, score: f64, member: &[u8], scores: Scores) {
         let cursor = self.score_cursor(at);
         let before = self.0.prev(at).and_then(|score| self.0.prev(score));
         let after_before = before.is_none_or(|other| self.score_at(other) < score);
         let behind = self.0.next(cursor);
         let before_behind = behind.is_none_or(|other| score < self.score_at(other));
         if after_before && before_behind {
-            push_score(score, |element| self.0.replace(cursor, element));
+            push_score(score, scores, |element| self.0.replace(cursor, element));
         } else {
             self.0.remove_range(at, 2);
-            self.insert(score, member);
+            self.insert(score, member, scores);
         }
     }
 
@@ -311,6 +336,11 @@ impl ExactSizeIterator for Pairs<'_> {}
 
 #[inline]
 pub(super) fn stored_score(element: Element<'_>) -> f64 {
+    if let Element::Bytes([0, bits @ ..]) = element
+        && let Ok(bits) = bits.try_into()
+    {
+        return f64::from_le_bytes(bits);
+    }
     read_score(element).expect("every other element is a score")
 }
 
@@ -324,11 +354,17 @@ fn read_score(element: Element<'_>) -> Option<f64> {
 
 /// Calls `push` with the element that encodes a score.
 #[inline]
-fn push_score(score: f64, push: impl FnOnce(Element<'_>)) {
-    // Redis stores -0 as 0, too.
+fn push_score(score: f64, scores: Scores, push: impl FnOnce(Element<'_>)) {
+    // Redis stores -0 as 0 in a listpack, too.
+    let keeps_sign = scores == Scores::Exact && score == 0.0 && score.is_sign_negative();
     match whole(score + 0.0) {
-        Some(number) => push(Element::Int(number)),
-        None => push(Element::Bytes(DoubleText::new(score).as_bytes())),
+        Some(number) if !keeps_sign => push(Element::Int(number)),
+        _ if scores == Scores::Exact => {
+            let mut bytes = [0; 1 + size_of::<f64>()];
+            bytes[1..].copy_from_slice(&score.to_le_bytes());
+            push(Element::Bytes(&bytes));
+        }
+        _ => push(Element::Bytes(DoubleText::new(score).as_bytes())),
     }
 }
 

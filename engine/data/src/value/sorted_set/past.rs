@@ -104,7 +104,7 @@ impl SortedSet {
             Form::Indexed(indexed) => {
                 indexed.read_past(&mut |member, score| reader(Element::Bytes(member), score))
             }
-            Form::Packed(_) => false,
+            Form::Packed(_) | Form::Few(_) => false,
         }
     }
 }
