@@ -5,7 +5,6 @@ use super::query::{Order, Query};
 use engine::geo::{Match, Search};
 use engine::resp::reply::ReplyWriter;
 use engine::value::sorted_set::{Draft, ScoreRange, SortedSet};
-use engine::value::string::IntBuffer;
 use std::cmp::Ordering;
 use std::ops::Range;
 
@@ -69,8 +68,7 @@ impl Hits {
                     member: self.members.len() as u32,
                     what,
                 });
-                self.members
-                    .push(score, member.bytes(&mut IntBuffer::new()));
+                member.with_bytes(|bytes| self.members.push(score, bytes));
                 if self.found.len() >= enough {
                     return;
                 }

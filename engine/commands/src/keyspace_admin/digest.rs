@@ -87,7 +87,7 @@ impl Digest {
                 self.mix_type(TYPE_SORTED_SET);
                 for (member, score) in set.iter() {
                     let mut one = Digest::default();
-                    one.mix_element(member);
+                    member.with_bytes(|bytes| one.mix(bytes));
                     one.mix(precise_text(score).as_bytes());
                     self.add(&one.0);
                 }

@@ -16,7 +16,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, S
 use engine::command::syntax::Check;
 use engine::command::traits::{Release, Requires};
 use engine::effect::event::Event;
-use engine::packed::element::Element;
+use engine::packed::text::Text;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 use engine::value::sorted_set::Draft;
@@ -265,7 +265,7 @@ fn answer(
     draft.sort();
     let members = draft
         .iter()
-        .map(|(score, member)| (Element::Bytes(member), score));
+        .map(|(score, member)| (Text::Bytes(member), score));
     write_members(reply, members, combination.with_scores);
     Ok(())
 }

@@ -2,7 +2,7 @@
 //! blocking variants share.
 
 use super::reply::write_members;
-use crate::element::reply_element;
+use crate::element::reply_text;
 use engine::command::args::Args;
 use engine::command::bounded_number::non_negative;
 use engine::command::error::CommandError;
@@ -153,7 +153,7 @@ fn pop(
         let members = end.walk(&guard, count);
         reply.array(members.len() * 2);
         for (member, score) in members {
-            reply_element(reply, member);
+            reply_text(reply, member);
             reply.double(score);
         }
     }

@@ -2,13 +2,13 @@
 
 use super::reply::write_members;
 use crate::counts::RandomCount;
-use crate::element::reply_element;
+use crate::element::reply_text;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Needs, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use engine::packed::element::Element;
+use engine::packed::text::Text;
 use engine::random::Random;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
@@ -56,7 +56,7 @@ fn zrandmember(
         (None, Some(_)) => reply.array(0),
         (Some(set), None) => {
             let (member, _) = any_of(set, &mut random);
-            reply_element(reply, member);
+            reply_text(reply, member);
         }
         (Some(set), Some(choice)) if choice.count < 0 => {
             let draws = 0..choice.count.unsigned_abs() as usize;
@@ -71,7 +71,7 @@ fn zrandmember(
     Ok(())
 }
 
-fn any_of<'s>(set: &'s SortedSet, random: &mut Random) -> (Element<'s>, f64) {
+fn any_of<'s>(set: &'s SortedSet, random: &mut Random) -> (Text<'s>, f64) {
     let rank = random.below(set.len() as u64) as usize;
     set.select(rank).expect("a rank below the length")
 }
@@ -95,7 +95,7 @@ fn write_distinct(
 }
 
 /// For a small part of a large set: draws ranks until `count` distinct ones are found.
-fn by_rank<'s>(set: &'s SortedSet, count: usize, random: &mut Random) -> Vec<(Element<'s>, f64)> {
+fn by_rank<'s>(set: &'s SortedSet, count: usize, random: &mut Random) -> Vec<(Text<'s>, f64)> {
     let mut ranks = HashSet::with_capacity(count);
     let mut chosen = Vec::with_capacity(count);
     while chosen.len() < count {
@@ -108,7 +108,7 @@ fn by_rank<'s>(set: &'s SortedSet, count: usize, random: &mut Random) -> Vec<(El
 }
 
 /// For a large part of the set: one pass that chooses each member with probability `wanted / left` (selection sampling).
-fn by_walk<'s>(set: &'s SortedSet, count: usize, random: &mut Random) -> Vec<(Element<'s>, f64)> {
+fn by_walk<'s>(set: &'s SortedSet, count: usize, random: &mut Random) -> Vec<(Text<'s>, f64)> {
     let (mut left, mut wanted) = (set.len() as u64, count as u64);
     let chosen = set.iter().filter(|_| {
         let is_chosen = random.below(left) < wanted;

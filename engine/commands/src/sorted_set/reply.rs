@@ -1,13 +1,13 @@
 //! Replies with members and scores.
 
-use crate::element::reply_element;
-use engine::packed::element::Element;
+use crate::element::reply_text;
+use engine::packed::text::Text;
 use engine::resp::reply::{Protocol, ReplyWriter};
 
 /// Writes members, optionally with scores: as pairs in RESP3, as a flat list in RESP2.
 pub(super) fn write_members<'a>(
     reply: &mut ReplyWriter<'_>,
-    members: impl ExactSizeIterator<Item = (Element<'a>, f64)>,
+    members: impl ExactSizeIterator<Item = (Text<'a>, f64)>,
     with_scores: bool,
 ) {
     let nested = with_scores && reply.protocol() == Protocol::Resp3;
@@ -21,7 +21,7 @@ pub(super) fn write_members<'a>(
         if nested {
             reply.array(2);
         }
-        reply_element(reply, member);
+        reply_text(reply, member);
         if with_scores {
             reply.double(score);
         }

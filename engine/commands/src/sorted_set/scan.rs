@@ -1,6 +1,6 @@
 //! ZSCAN: iterates over the members of a sorted set, one batch per call.
 
-use crate::element::reply_element;
+use crate::element::reply_text;
 use engine::command::args::Args;
 use engine::command::common_arguments::COUNT;
 use engine::command::cursor::ElementCursors;
@@ -57,7 +57,7 @@ fn zscan(
             if !member.with_bytes(|member| options.matches(member)) {
                 return;
             }
-            reply_element(reply, member);
+            reply_text(reply, member);
             match with_scores {
                 false => {}
                 // For a skiplist ZSCAN prints scores with 17 digits, unlike all other commands. Redis does the same.

@@ -172,6 +172,12 @@ impl Code {
         }
     }
 
+    /// True if texts with this code are in the same order as their coded bytes. Only hex digits ascend in their alphabets.
+    #[inline]
+    pub(crate) const fn keeps_order(self) -> bool {
+        (TABLES.by_code[self.0 as usize].0 as usize) < UUID_ALPHABETS
+    }
+
     #[inline]
     const fn is_uuid(self) -> bool {
         (self.0 as usize) < UUID_ALPHABETS

@@ -17,6 +17,8 @@
 //! - The allocation is owned by one [`MemberBox`], or by the table cell that it was stored in. A [`MemberPtr`] does not
 //!   own it.
 
+use super::name::text_of;
+use crate::packed::text::Text;
 use crate::table::cell::{Cell, prefetch};
 use crate::table::item::Item;
 use crate::table::size_class::size_class;
@@ -69,7 +71,7 @@ unsafe impl Send for MemberPtr {}
 unsafe impl Sync for MemberPtr {}
 
 impl MemberBox {
-    /// Packs a member. Invariant: `bytes` is shorter than 4 GiB, like every argument of a command.
+    /// Packs a member by its [`name`](super::name). Invariant: `bytes` is shorter than 4 GiB, like every argument of a command.
     pub fn new(score: f64, bytes: &[u8]) -> MemberBox {
         let length = bytes.len();
         let mut head = [0; AFTER_DOUBLE + size_of::<u32>()];
@@ -248,7 +250,13 @@ impl<'a> MemberRef<'a> {
         }
     }
 
-    /// Returns the bytes.
+    /// Returns the member as clients see it.
+    #[inline]
+    pub fn text(self) -> Text<'a> {
+        text_of(self.bytes())
+    }
+
+    /// Returns the bytes of the member's [`name`](super::name).
     #[inline]
     pub fn bytes(self) -> &'a [u8] {
         let (start, length) = self.extent();

@@ -14,6 +14,8 @@
 //! set removes a member from the tree before it frees it, as [`Tree::insert`] requires. A score is stored in its member.
 //! Inner nodes copy the first score of each leaf, so a descent reads no members until it arrives at a leaf.
 //!
+//! The bytes that members store and that searches take are those of a [`name`], which may be shorter than the member.
+//!
 //! Scores are never NaN. `0` and `-0` are equal.
 
 mod build;
@@ -22,6 +24,7 @@ mod leaf;
 pub mod member;
 #[cfg(test)]
 mod model;
+pub mod name;
 mod node;
 mod probe;
 mod tree;

@@ -2,6 +2,7 @@
 
 use super::entries::Entries;
 use super::member::MemberRef;
+use super::name;
 
 /// Search position in the order of members.
 pub trait Probe {
@@ -17,7 +18,7 @@ pub trait Probe {
 pub struct Key<'k> {
     /// Score of the member.
     pub score: f64,
-    /// Bytes of the member.
+    /// Bytes of the member's [`name`].
     pub bytes: &'k [u8],
     /// True for the position after the member.
     pub through: bool,
@@ -35,7 +36,7 @@ pub struct ScoreBound {
 /// Position before or after a member with these bytes. Only valid in sets in which all members have the same score.
 #[derive(Clone, Copy, Debug)]
 pub struct LexBound<'k> {
-    /// Bytes of the member.
+    /// Bytes of the member's [`name`].
     pub bytes: &'k [u8],
     /// True for the position after the member.
     pub through: bool,
@@ -108,7 +109,7 @@ impl Probe for ScoreBound {
 impl Probe for LexBound<'_> {
     #[inline]
     fn follows(&self, member: MemberRef<'_>) -> bool {
-        let order = member.bytes().cmp(self.bytes);
+        let order = name::compare(member.bytes(), self.bytes);
         order.is_lt() | (self.through & order.is_eq())
     }
 

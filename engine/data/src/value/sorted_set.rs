@@ -22,8 +22,8 @@ mod walk;
 use super::collection::Collection;
 use crate::defrag::Mover;
 use crate::limits::Limits;
-use crate::packed::element::Element;
 use crate::packed::listpack::Listpack;
+use crate::packed::text::Text;
 use crate::ranked::member::MemberBox;
 use crate::table::HashSeed;
 use crate::table::past::PastReads;
@@ -211,7 +211,7 @@ impl SortedSet {
     }
 
     /// Returns the member with this rank and its score.
-    pub fn select(&self, rank: usize) -> Option<(Element<'_>, f64)> {
+    pub fn select(&self, rank: usize) -> Option<(Text<'_>, f64)> {
         self.walk(rank..rank.saturating_add(1)).next()
     }
 
@@ -236,13 +236,14 @@ impl SortedSet {
     /// Reverses [`SortedSet::take_ranks`].
     pub fn put_back(&mut self, members: TakenMembers, limits: &Limits, seed: HashSeed) {
         for member in members.0 {
-            self.insert(member.get().score(), member.get().bytes(), limits, seed);
+            let (score, text) = (member.get().score(), member.get().text());
+            text.with_bytes(|bytes| self.insert(score, bytes, limits, seed));
         }
     }
 
     /// Visits about `count` members and returns the next cursor, as SCAN does. A scan starts and ends with cursor 0. A small set
     /// is visited in one step.
-    pub fn scan(&self, cursor: u64, count: u64, visit: &mut dyn FnMut(Element<'_>, f64)) -> u64 {
+    pub fn scan(&self, cursor: u64, count: u64, visit: &mut dyn FnMut(Text<'_>, f64)) -> u64 {
         match &self.0 {
             Form::Packed(_) | Form::Few(_) => {
                 self.iter().for_each(|(member, score)| visit(member, score));
@@ -265,7 +266,7 @@ impl SortedSet {
             return;
         };
         let limits = limits_of_few(&Limits::default());
-        let is_short = |member: Element<'_>| member.len() as u64 <= limits.zset_max_listpack_value;
+        let is_short = |member: Text<'_>| member.len() as u64 <= limits.zset_max_listpack_value;
         if indexed.len() as u64 <= limits.zset_max_listpack_entries
             && self.iter().all(|(member, _)| is_short(member))
         {

@@ -71,7 +71,7 @@ fn content(value: &Value) -> String {
             format!("{members:?}")
         }
         Value::SortedSet(set) => {
-            let members = set.iter().map(|(member, score)| (texts(member), score));
+            let members = set.iter().map(|(member, score)| (member.to_vec(), score));
             format!("{:?}", members.collect::<Vec<_>>())
         }
         Value::Stream(stream) => stream_content(stream),

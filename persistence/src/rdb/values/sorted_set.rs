@@ -9,8 +9,8 @@
 
 use super::{Fault, FaultKind, Maker, Reader, ValueType, Writer, is_portable, listpack};
 use crate::rdb::ziplist;
-use engine::packed::element::Element;
 use engine::packed::listpack::Listpack;
+use engine::packed::text::Text;
 use engine::value::collection::Collection;
 use engine::value::sorted_set::{Draft, SortedSet};
 use engine::value::string::float::parse_float;
@@ -34,8 +34,8 @@ pub(super) fn write(sorted_set: &SortedSet, writer: &mut Writer<'_>) {
     }
 }
 
-pub(super) fn write_member(member: Element<'_>, score: f64, writer: &mut Writer<'_>) {
-    writer.element(member);
+pub(super) fn write_member(member: Text<'_>, score: f64, writer: &mut Writer<'_>) {
+    member.with_element(|element| writer.element(element));
     writer.raw(&score.to_le_bytes());
 }
 

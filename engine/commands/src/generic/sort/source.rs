@@ -39,7 +39,11 @@ pub(super) fn elements(
                 false => set.walk(skip..skip + count),
                 true => set.walk_back(set.len() - skip - count..set.len() - skip),
             };
-            copied(members.map(|(member, _)| member))
+            let mut words = OwnedArgs::new();
+            for (member, _) in members {
+                member.with_bytes(|bytes| words.push(bytes));
+            }
+            words
         }
         // The order in a set's table is arbitrary. Results that are stored or that a script uses must not depend on it, so
         // such a set is sorted alphabetically.

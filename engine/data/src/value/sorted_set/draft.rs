@@ -7,8 +7,8 @@ use super::indexed::Indexed;
 use super::packed::{Packed, Scores, limits_of_few};
 use super::{Form, SortedSet};
 use crate::limits::Limits;
-use crate::packed::element::Element;
 use crate::packed::listpack::Listpack;
+use crate::packed::text::Text;
 use crate::table::HashSeed;
 use crate::thin::ThinBox;
 use std::cmp::Ordering;
@@ -149,7 +149,7 @@ impl Draft {
         }
         let members = self
             .iter()
-            .map(|(score, bytes)| (Element::Bytes(bytes), score));
+            .map(|(score, bytes)| (Text::Bytes(bytes), score));
         let indexed = Indexed::from_distinct(members, seed)?;
         Some(SortedSet(Form::Indexed(ThinBox::new(indexed))))
     }

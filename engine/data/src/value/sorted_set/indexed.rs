@@ -8,8 +8,9 @@ use super::addition::{Added, Addition, Condition, NotANumber};
 use super::past::Past;
 use super::range::{LexEnd, LexRange, ScoreRange};
 use crate::defrag::Mover;
-use crate::packed::element::Element;
+use crate::packed::text::Text;
 use crate::ranked::member::{MemberBox, MemberMut};
+use crate::ranked::name::NameBuffer;
 use crate::ranked::{LexBound, MemberPtr, Tree};
 use crate::table::past::PastReads;
 use crate::table::{HashSeed, Table};
@@ -31,7 +32,7 @@ impl Indexed {
 
     /// Creates the form from distinct members in ascending order.
     pub(super) fn from_sorted<'a>(
-        members: impl ExactSizeIterator<Item = (Element<'a>, f64)>,
+        members: impl ExactSizeIterator<Item = (Text<'a>, f64)>,
         seed: HashSeed,
     ) -> Indexed {
         Indexed::from_distinct(members, seed).expect("every member occurs once")
@@ -39,13 +40,15 @@ impl Indexed {
 
     /// Creates the form from members in ascending order. Returns None if one occurs twice.
     pub(super) fn from_distinct<'a>(
-        members: impl ExactSizeIterator<Item = (Element<'a>, f64)>,
+        members: impl ExactSizeIterator<Item = (Text<'a>, f64)>,
         seed: HashSeed,
     ) -> Option<Indexed> {
         let mut table = Table::with_capacity(members.len(), seed);
         let mut ranked: Vec<MemberPtr> = Vec::with_capacity(members.len());
+        let mut buffer = NameBuffer::default();
         for (member, score) in members {
-            let member = member.with_bytes(|bytes| add_to(&mut table, score, bytes))?;
+            let member =
+                member.with_bytes(|bytes| add_to(&mut table, score, buffer.name_of(bytes)))?;
             ranked.push(member);
         }
         // SAFETY: the members are in order. The table keeps each of them until `remove` or `remove_ranks` has removed
@@ -67,7 +70,8 @@ impl Indexed {
 
     #[inline]
     pub(super) fn score(&self, member: &[u8]) -> Option<f64> {
-        self.table.get(member).map(|member| member.score())
+        let member = self.table.get(NameBuffer::default().name_of(member))?;
+        Some(member.score())
     }
 
     #[inline]
@@ -77,21 +81,23 @@ impl Indexed {
         member: &[u8],
         addition: Addition,
     ) -> Result<Added, NotANumber> {
+        let mut buffer = NameBuffer::default();
+        let name = buffer.name_of(member);
         let mut new = None;
         let found = if addition.condition == Condition::Existing {
-            match self.table.get_mut(member) {
+            match self.table.get_mut(name) {
                 None => return Ok(Added::Nothing),
                 found => found,
             }
         } else {
-            self.table.get_or_insert(member, || {
-                let item = MemberBox::new(score, member);
+            self.table.get_or_insert(name, || {
+                let item = MemberBox::new(score, name);
                 new = Some(item.get().ptr());
                 item
             })
         };
         if let Some(new) = new {
-            self.note(member, None, Some(score));
+            self.note(name, None, Some(score));
             // SAFETY: the table keeps the member until `remove` or `remove_ranks` has removed it from the tree.
             unsafe { self.tree.insert(new) };
             return Ok(Added::New(score));
@@ -109,23 +115,23 @@ impl Indexed {
                 let (before, after) = reallocate(found, new, &mut self.tree);
                 self.table.resized(before, after);
             }
-            self.note(member, Some(old), Some(new));
+            self.note(name, Some(old), Some(new));
         }
         Ok(added)
     }
 
     pub(super) fn remove(&mut self, member: &[u8]) -> Option<f64> {
         // The member is freed when this function returns, which is after its removal from the tree.
-        let item = self.table.remove(member)?;
+        let item = self.table.remove(NameBuffer::default().name_of(member))?;
         let score = item.get().score();
-        self.note(member, Some(score), None);
+        self.note(item.get().bytes(), Some(score), None);
         self.tree.remove(item.get());
         Some(score)
     }
 
     #[inline]
     pub(super) fn rank(&self, member: &[u8]) -> Option<(usize, f64)> {
-        let member = self.table.get(member)?;
+        let member = self.table.get(NameBuffer::default().name_of(member))?;
         Some((self.tree.rank_of(member), member.score()))
     }
 
@@ -142,7 +148,11 @@ impl Indexed {
     }
 
     fn below(&self, end: LexEnd<'_>, through: bool) -> usize {
-        let rank = |bytes, through| self.tree.rank(&LexBound { bytes, through });
+        let rank = |member, through| {
+            let mut buffer = NameBuffer::default();
+            let bytes = buffer.name_of(member);
+            self.tree.rank(&LexBound { bytes, through })
+        };
         match end {
             LexEnd::Lowest => 0,
             LexEnd::Highest => self.len(),
@@ -172,13 +182,13 @@ impl Indexed {
     }
 
     #[inline]
-    fn note(&mut self, member: &[u8], old: Option<f64>, new: Option<f64>) {
+    fn note(&mut self, name: &[u8], old: Option<f64>, new: Option<f64>) {
         if let Some(past) = &mut self.past {
-            past.note(member, old, new);
+            past.note(name, old, new);
         }
     }
 
-    pub(super) fn read_past(&mut self, reader: &mut dyn FnMut(&[u8], f64)) -> bool {
+    pub(super) fn read_past(&mut self, reader: &mut dyn FnMut(Text<'_>, f64)) -> bool {
         let past = self.past.as_mut();
         let has_more = past.is_some_and(|past| past.read_some(&self.tree, reader));
         if !has_more {
@@ -191,11 +201,10 @@ impl Indexed {
         &self,
         cursor: u64,
         count: u64,
-        visit: &mut dyn FnMut(Element<'_>, f64),
+        visit: &mut dyn FnMut(Text<'_>, f64),
     ) -> u64 {
-        self.table.scan(cursor, count, |member| {
-            visit(Element::Bytes(member.bytes()), member.score())
-        })
+        self.table
+            .scan(cursor, count, |member| visit(member.text(), member.score()))
     }
 
     pub(super) fn allocated(&self) -> usize {
@@ -223,7 +232,7 @@ impl Indexed {
         // The tree points to the members, so they are removed and added again instead of being copied in the table.
         let mut sparse = Vec::new();
         let next = self.table.defrag(cursor, mover, &mut |member| {
-            sparse.push((member.score(), member.bytes().to_vec()));
+            sparse.push((member.score(), member.text().to_vec()));
             false
         });
         for (score, member) in sparse {
@@ -281,7 +290,7 @@ impl Clone for Indexed {
     fn clone(&self) -> Indexed {
         let members = self.tree.walk(0..self.len());
         Indexed::from_sorted(
-            members.map(|member| (Element::Bytes(member.bytes()), member.score())),
+            members.map(|member| (member.text(), member.score())),
             self.table.seed(),
         )
     }

@@ -72,15 +72,31 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Name of a member. Some are integers, some are too long for a listpack, and one is too long for any packed set.
+/// Name of a member. Some are integers, some have short codes, some are too long for a listpack, and one is too long for any packed set.
 fn name(number: u8) -> Vec<u8> {
     match number % 4 {
+        0 if number > 8 => (10_i64.pow(18) * (i64::from(number) - 15) - 7)
+            .to_string()
+            .into_bytes(),
+        1 if number > 16 => vec![0xf7; number.into()],
+        1 if number > 4 => uuid(number),
         0 => number.to_string().into_bytes(),
         3 if number == 23 => vec![number; 600],
         2 if number > 16 => vec![number; 200],
         3 if number > 16 => vec![number; 12],
         _ => format!("m{number}").into_bytes(),
     }
+}
+
+/// UUID in lower, upper or mixed case.
+fn uuid(number: u8) -> Vec<u8> {
+    let start = u32::from(number).wrapping_mul(2_654_435_761);
+    let uuid = match number % 3 {
+        0 => format!("{start:08x}-58cc-4372-a567-0e02b2c3d479"),
+        1 => format!("{start:08X}-58CC-4372-A567-0E02B2C3D479"),
+        _ => format!("{start:08X}-58cc-4372-A567-0E02B2C3D479"),
+    };
+    uuid.into_bytes()
 }
 
 struct Both {
@@ -164,8 +180,12 @@ impl Both {
         match step {
             Step::Add(score, member, addition) => self.add(score, &name(member), addition),
             Step::AddMany(count) => (0..count).for_each(|n| {
-                let member = format!("many{n}");
-                self.add(f64::from(n % 16), member.as_bytes(), Addition::default());
+                let member = if n % 5 == 0 {
+                    uuid(n)
+                } else {
+                    format!("many{n}").into_bytes()
+                };
+                self.add(f64::from(n % 16), &member, Addition::default());
             }),
             Step::Remove(member) => {
                 let member = name(member);
@@ -243,7 +263,7 @@ impl Both {
     }
 }
 
-fn flatten<'a>(members: impl Iterator<Item = (crate::packed::element::Element<'a>, f64)>) -> Flat {
+fn flatten<'a>(members: impl Iterator<Item = (crate::packed::text::Text<'a>, f64)>) -> Flat {
     members
         .map(|(member, score)| (member.to_vec(), score))
         .collect()
@@ -359,6 +379,35 @@ fn a_score_that_changes_its_width_is_accounted_for() {
         assert_eq!(both.set.allocated(), before + more);
         both.check();
     }
+}
+
+#[test]
+fn coded_members_are_read_as_they_were_and_found_by_ranges() {
+    let mut both = Both::new();
+    (0..=255).for_each(|number| both.add(0.0, &uuid(number), Addition::default()));
+    let before = both.flat();
+    for (rank, (member, _)) in before.iter().enumerate() {
+        let range = LexRange {
+            min: LexEnd::Inclusive(&member[..20]),
+            max: LexEnd::Inclusive(member),
+        };
+        assert_eq!(both.set.ranks_by_lex(&range), rank..rank + 1);
+    }
+    let reads = both.set.past_reads_mut().expect("the set is large");
+    reads.begin_past_read();
+    let (mut read, mut numbers) = (Flat::new(), 0..=255);
+    while both
+        .set
+        .read_past(&mut |member, score| read.push((member.to_vec(), score)))
+    {
+        for number in numbers.by_ref().take(30) {
+            both.set.remove(&uuid(number));
+            both.set
+                .insert(-0.5, &uuid(!number), &both.limits, HashSeed(1));
+        }
+    }
+    read.sort_by(|one, other| one.0.cmp(&other.0));
+    assert_eq!(read, before);
 }
 
 #[test]

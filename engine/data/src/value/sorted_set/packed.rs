@@ -8,6 +8,7 @@ use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::packed::element::Element;
 use crate::packed::listpack::{Cursor, Iter, Listpack};
+use crate::packed::text::Text;
 use crate::resp::double::{DoubleText, whole};
 use crate::value::string::IntBuffer;
 use crate::value::string::float::parse_float;
@@ -312,7 +313,7 @@ pub struct Pairs<'a> {
 }
 
 impl<'a> Iterator for Pairs<'a> {
-    type Item = (Element<'a>, f64);
+    type Item = (Text<'a>, f64);
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
@@ -324,7 +325,7 @@ impl<'a> Iterator for Pairs<'a> {
             let member = self.elements.next()?;
             (member, self.elements.next()?)
         };
-        Some((member, stored_score(score)))
+        Some((member.into(), stored_score(score)))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {

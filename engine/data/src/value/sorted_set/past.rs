@@ -3,10 +3,12 @@
 //!
 //! The reader's position is the last member that it reached. Lower members are ahead of the reader. A new score can
 //! move a member past this position in either direction, so both the old and the new score are checked.
+//! Members are identified by their [`name`](crate::ranked::name).
 
 use super::{Form, SortedSet};
-use crate::packed::element::Element;
+use crate::packed::text::Text;
 use crate::ranked::member::MemberBox;
+use crate::ranked::name::{compare, text_of};
 use crate::ranked::{Key, Tree};
 use crate::table::HashSeed;
 use crate::table::past::Former;
@@ -42,9 +44,9 @@ impl Past {
     }
 
     fn is_ahead(&self, score: f64, member: &[u8]) -> bool {
-        self.at
-            .as_ref()
-            .is_none_or(|(lowest, last)| score < *lowest || (score == *lowest && member < &**last))
+        self.at.as_ref().is_none_or(|(lowest, last)| {
+            score < *lowest || (score == *lowest && compare(member, last).is_lt())
+        })
     }
 
     /// Records that a member is about to be added, removed, or given another score.
@@ -62,10 +64,10 @@ impl Past {
     }
 
     /// Passes some members to `reader`. Returns true if there are more.
-    pub(super) fn read_some(&mut self, tree: &Tree, reader: &mut dyn FnMut(&[u8], f64)) -> bool {
+    pub(super) fn read_some(&mut self, tree: &Tree, reader: &mut dyn FnMut(Text<'_>, f64)) -> bool {
         self.left -= self
             .former
-            .read_some(&mut |copy| reader(copy.bytes(), copy.score()));
+            .read_some(&mut |copy| reader(copy.text(), copy.score()));
         let ahead = self.at.as_ref().map_or(tree.len(), |(score, bytes)| {
             let (score, through) = (*score, false);
             tree.rank(&Key {
@@ -79,7 +81,7 @@ impl Past {
             let (score, member) = (member.score(), member.bytes());
             if self.former.pass(member) {
                 self.left -= 1;
-                reader(member, score);
+                reader(text_of(member), score);
             }
             last = Some((score, member));
         }
@@ -99,11 +101,9 @@ impl Past {
 impl SortedSet {
     /// Passes some members of the point-in-time read to `reader`. The order is descending, except for members that have
     /// changed since the read began. Returns true if there are more; otherwise the read has ended.
-    pub fn read_past(&mut self, reader: &mut dyn FnMut(Element<'_>, f64)) -> bool {
+    pub fn read_past(&mut self, reader: &mut dyn FnMut(Text<'_>, f64)) -> bool {
         match &mut self.0 {
-            Form::Indexed(indexed) => {
-                indexed.read_past(&mut |member, score| reader(Element::Bytes(member), score))
-            }
+            Form::Indexed(indexed) => indexed.read_past(reader),
             Form::Packed(_) | Form::Few(_) => false,
         }
     }

@@ -1,7 +1,7 @@
 //! Iterator over the members of a sorted set in either form.
 
 use super::packed::Pairs;
-use crate::packed::element::Element;
+use crate::packed::text::Text;
 use crate::ranked;
 
 /// Iterator over members and their scores.
@@ -13,15 +13,13 @@ pub enum Walk<'a> {
 }
 
 impl<'a> Iterator for Walk<'a> {
-    type Item = (Element<'a>, f64);
+    type Item = (Text<'a>, f64);
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         match self {
             Walk::Packed(pairs) => pairs.next(),
-            Walk::Indexed(walk) => walk
-                .next()
-                .map(|member| (Element::Bytes(member.bytes()), member.score())),
+            Walk::Indexed(walk) => walk.next().map(|member| (member.text(), member.score())),
         }
     }
 
