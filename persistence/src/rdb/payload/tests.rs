@@ -71,7 +71,7 @@ fn content(value: &Value) -> String {
             format!("{members:?}")
         }
         Value::SortedSet(set) => {
-            let members = set.iter().map(|(member, score)| (texts(member), score));
+            let members = set.iter().map(|(member, score)| (member.to_vec(), score));
             format!("{:?}", members.collect::<Vec<_>>())
         }
         Value::Stream(stream) => stream_content(stream),
@@ -290,6 +290,38 @@ fn payloads_equal_those_of_the_reference() {
     let payload = dump(string(b"abc").as_ref(), Version::V10, true);
     assert_eq!(payload[..6], *b"\0\x03abc\x0a");
     assert_eq!(payload, sealed(b"\0\x03abc", 10));
+}
+
+#[test]
+fn sorted_sets_come_back_with_their_form_and_all_bits() {
+    use crate::tier::CODEC;
+    let scores = [-0.0, 0.1, -3.0, 1.7e12, 5e-324, 2e19, f64::NEG_INFINITY];
+    let members = |value: &Value| {
+        let Value::SortedSet(set) = value else {
+            panic!("the value is a sorted set")
+        };
+        let members = set
+            .iter()
+            .map(|(member, score)| (member.to_vec(), score.to_bits()));
+        (set.encoding(), set.is_indexed(), Vec::from_iter(members))
+    };
+    for count in [1, 3, 400] {
+        let name = |number: usize| match number % 4 {
+            0 => format!("{number:x>150}"),
+            1 => format!("{number:08x}-58cc-4372-a567-0e02b2c3d479"),
+            2 => format!("{number:08X}-58cc-4372-A567-0E02B2C3D479"),
+            _ => format!("{number:03}"),
+        };
+        let pair = |number: usize| (scores[number % scores.len()], name(number).into_bytes());
+        let value = sorted_set(&Vec::from_iter((0..count).map(pair)));
+        let payload = dump(value.as_ref(), Version::V12, true);
+        assert_eq!(payload[0], 5, "Redis has no listpack with such a member");
+        assert_eq!(members(&round_trip(&value, Version::V12)), members(&value));
+        let mut record = Vec::new();
+        (CODEC.encode)(value.as_ref(), &mut record);
+        let decoded = (CODEC.decode)(&record, SEED).expect("the record is whole");
+        assert_eq!(members(&decoded), members(&value));
+    }
 }
 
 #[test]

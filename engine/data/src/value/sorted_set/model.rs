@@ -7,6 +7,7 @@ use super::{
 use crate::limits::Limits;
 use crate::packed::listpack::Listpack;
 use crate::table::HashSeed;
+use crate::value::Encoding;
 use crate::value::collection::Collection;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ enum Step {
     Walk(usize, usize),
     Clone,
     Rebuild,
+    Pack,
 }
 
 fn score() -> impl Strategy<Value = f64> {
@@ -32,6 +34,8 @@ fn score() -> impl Strategy<Value = f64> {
         1 => Just(f64::INFINITY),
         1 => Just(f64::NEG_INFINITY),
         1 => Just(1e300),
+        1 => Just(-0.0),
+        2 => (any::<i64>(), 0..64).prop_map(|(bits, shift)| (bits >> shift) as f64),
     ]
 }
 
@@ -64,16 +68,35 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (0..20_usize, 0..20_usize).prop_map(|(s, n)| Step::Walk(s, n)),
         1 => Just(Step::Clone),
         1 => Just(Step::Rebuild),
+        1 => Just(Step::Pack),
     ]
 }
 
-/// Name of a member. Some are integers, some are too long for a listpack.
+/// Name of a member. Some are integers, some have short codes, some are too long for a listpack, and one is too long for any packed set.
 fn name(number: u8) -> Vec<u8> {
     match number % 4 {
+        0 if number > 8 => (10_i64.pow(18) * (i64::from(number) - 15) - 7)
+            .to_string()
+            .into_bytes(),
+        1 if number > 16 => vec![0xf7; number.into()],
+        1 if number > 4 => uuid(number),
         0 => number.to_string().into_bytes(),
+        3 if number == 23 => vec![number; 600],
+        2 if number > 16 => vec![number; 200],
         3 if number > 16 => vec![number; 12],
         _ => format!("m{number}").into_bytes(),
     }
+}
+
+/// UUID in lower, upper or mixed case.
+fn uuid(number: u8) -> Vec<u8> {
+    let start = u32::from(number).wrapping_mul(2_654_435_761);
+    let uuid = match number % 3 {
+        0 => format!("{start:08x}-58cc-4372-a567-0e02b2c3d479"),
+        1 => format!("{start:08X}-58CC-4372-A567-0E02B2C3D479"),
+        _ => format!("{start:08X}-58cc-4372-A567-0E02B2C3D479"),
+    };
+    uuid.into_bytes()
 }
 
 struct Both {
@@ -132,6 +155,9 @@ impl Both {
             .add(score, member, addition, &self.limits, HashSeed(1));
         assert_eq!(added, expected);
         if let Ok(Added::New(score) | Added::Moved(score)) = added {
+            // Only a listpack loses the sign of -0.
+            let is_listpack = self.set.encoding() == Encoding::Listpack;
+            let score = if is_listpack { score + 0.0 } else { score };
             self.model.insert(member.to_vec(), score);
         }
     }
@@ -143,6 +169,7 @@ impl Both {
         }
         self.set = draft.into_set(&self.limits, HashSeed(1));
         if let Some(pack) = self.set.listpack() {
+            self.model.values_mut().for_each(|score| *score += 0.0);
             let pack = Listpack::from_bytes(pack.bytes().to_vec()).expect("it is a listpack");
             let again = SortedSet::from_listpack(pack, &self.limits, HashSeed(1));
             self.set = again.expect("it is a sorted set");
@@ -153,8 +180,12 @@ impl Both {
         match step {
             Step::Add(score, member, addition) => self.add(score, &name(member), addition),
             Step::AddMany(count) => (0..count).for_each(|n| {
-                let member = format!("many{n}");
-                self.add(f64::from(n % 16), member.as_bytes(), Addition::default());
+                let member = if n % 5 == 0 {
+                    uuid(n)
+                } else {
+                    format!("many{n}").into_bytes()
+                };
+                self.add(f64::from(n % 16), &member, Addition::default());
             }),
             Step::Remove(member) => {
                 let member = name(member);
@@ -179,6 +210,7 @@ impl Both {
             Step::Walk(start, count) => self.check_walk(start, count),
             Step::Clone => self.set = self.set.clone(),
             Step::Rebuild => self.rebuild(),
+            Step::Pack => self.set.pack_if_few(),
         }
     }
 
@@ -211,7 +243,10 @@ impl Both {
         assert_eq!(flatten(self.set.iter()), flat);
         for (rank, (member, score)) in flat.iter().enumerate() {
             assert_eq!(self.set.rank(member), Some((rank, *score)));
-            assert_eq!(self.set.score(member), Some(*score));
+            assert_eq!(
+                self.set.score(member).map(f64::to_bits),
+                Some(score.to_bits())
+            );
         }
         assert_eq!(self.set.rank(b"missing"), None);
         let mut seen = BTreeMap::new();
@@ -228,7 +263,7 @@ impl Both {
     }
 }
 
-fn flatten<'a>(members: impl Iterator<Item = (crate::packed::element::Element<'a>, f64)>) -> Flat {
+fn flatten<'a>(members: impl Iterator<Item = (crate::packed::text::Text<'a>, f64)>) -> Flat {
     members
         .map(|(member, score)| (member.to_vec(), score))
         .collect()
@@ -317,6 +352,65 @@ fn the_limits_determine_the_form() {
 }
 
 #[test]
+fn a_few_long_members_stay_packed() {
+    let mut both = Both::new();
+    for number in 0..9 {
+        both.add(
+            f64::from(number) + 0.25,
+            &[number; 150],
+            Addition::default(),
+        );
+        assert_eq!(both.set.encoding(), Encoding::Skiplist);
+        assert!(both.set.listpack().is_none());
+        assert_eq!(both.set.is_indexed(), number == 8);
+        both.rebuild();
+        assert_eq!(both.set.is_indexed(), number == 8);
+        both.check();
+    }
+}
+
+#[test]
+fn a_score_that_changes_its_width_is_accounted_for() {
+    let mut both = Both::new();
+    both.take(Step::AddMany(30));
+    let before = both.set.allocated();
+    for (score, more) in [(0.5, 8), (1e18, 8), (-7.0, 0)] {
+        both.add(score, b"many1", Addition::default());
+        assert_eq!(both.set.allocated(), before + more);
+        both.check();
+    }
+}
+
+#[test]
+fn coded_members_are_read_as_they_were_and_found_by_ranges() {
+    let mut both = Both::new();
+    (0..=255).for_each(|number| both.add(0.0, &uuid(number), Addition::default()));
+    let before = both.flat();
+    for (rank, (member, _)) in before.iter().enumerate() {
+        let range = LexRange {
+            min: LexEnd::Inclusive(&member[..20]),
+            max: LexEnd::Inclusive(member),
+        };
+        assert_eq!(both.set.ranks_by_lex(&range), rank..rank + 1);
+    }
+    let reads = both.set.past_reads_mut().expect("the set is large");
+    reads.begin_past_read();
+    let (mut read, mut numbers) = (Flat::new(), 0..=255);
+    while both
+        .set
+        .read_past(&mut |member, score| read.push((member.to_vec(), score)))
+    {
+        for number in numbers.by_ref().take(30) {
+            both.set.remove(&uuid(number));
+            both.set
+                .insert(-0.5, &uuid(!number), &both.limits, HashSeed(1));
+        }
+    }
+    read.sort_by(|one, other| one.0.cmp(&other.0));
+    assert_eq!(read, before);
+}
+
+#[test]
 fn invalid_listpacks_are_rejected() {
     let of = |elements: &[&str]| {
         let mut pack = Listpack::new();
@@ -330,6 +424,7 @@ fn invalid_listpacks_are_rejected() {
         &["a"][..],
         &["a", "x"],
         &["a", "nan"],
+        &["a", "\x0012345678"],
         &["a", "2", "b", "1"],
         &["b", "1", "a", "1"],
         &["a", "1", "a", "2"],
@@ -348,5 +443,5 @@ fn memory_per_member_is_small() {
         set.insert(f64::from(n), member.as_bytes(), &limits, HashSeed(1));
     }
     let each = set.allocated() / set.len();
-    assert!(each <= 70, "{each} bytes a member");
+    assert!(each <= 36, "{each} bytes a member");
 }
