@@ -1,7 +1,7 @@
 //! SSCAN: iterates over the members of a set, one batch per call.
 //!
-//! The cursor is a position in the order of the members' hashes, so it stays valid while the table is resized. A small set
-//! is returned in one call.
+//! The cursor is a position, and the position of a member follows from that member alone. So a cursor stays valid while the set
+//! changes. A small set is returned in one call.
 
 use crate::element::reply_element;
 use engine::command::args::Args;

@@ -71,16 +71,8 @@ fn add(
     guard.keep_members(args.skip(FIRST_MEMBER).iter());
     let seed = guard.seed();
     let (set, limits, _) = guard.parts();
-    set.announce(
-        args.at(FIRST_MEMBER),
-        args.len() - FIRST_MEMBER,
-        limits,
-        seed,
-    );
-    let mut added = 0;
-    for index in FIRST_MEMBER..args.len() {
-        added += usize::from(set.add(args.at(index), limits, seed));
-    }
+    let members = args.skip(FIRST_MEMBER);
+    let added = set.add_all(members.iter(), members.len(), limits, seed);
     if added == 0 {
         guard.leave();
     } else {

@@ -2,6 +2,6 @@
 
 mod codes;
 pub mod element;
-pub mod intset;
+pub(crate) mod intset;
 pub mod listpack;
 pub mod text;

@@ -4,7 +4,6 @@ use crate::rdb::values::pieces::Pieces;
 use data::limits::Limits;
 use engine::keyspace::database::Database;
 use engine::keyspace::key::Key;
-use engine::packed::intset::Intset;
 use engine::packed::listpack::Listpack;
 use engine::table::HashSeed;
 use engine::time::UnixMillis;
@@ -469,7 +468,7 @@ fn faults_have_their_own_kinds() {
         (vec![4, 0], FaultKind::Empty),
         (vec![5, 0], FaultKind::Empty),
         (vec![18, 0], FaultKind::Empty),
-        (framed(&[11], Intset::new().bytes()), FaultKind::Empty),
+        (framed(&[11], &[2, 0, 0, 0, 0, 0, 0, 0]), FaultKind::Empty),
         (framed(&[16], Listpack::new().bytes()), FaultKind::Empty),
         (framed(&[16], odd.bytes()), FaultKind::Listpack),
         (framed(&[16], pairs.bytes()), FaultKind::Listpack),
@@ -478,6 +477,7 @@ fn faults_have_their_own_kinds() {
         (b"\x10\x03abc".to_vec(), FaultKind::Listpack),
         (b"\x12\x01\x03\x01a".to_vec(), FaultKind::ListNode),
         (b"\x02\x02\x01a\x01a".to_vec(), FaultKind::Duplicate),
+        (b"\x02\x02\x017\xc0\x07".to_vec(), FaultKind::Duplicate),
         (
             b"\x04\x02\x01a\x01a\x01a\x01a".to_vec(),
             FaultKind::Duplicate,

@@ -1,7 +1,8 @@
 //! Iterator over the members of a set.
 
+use super::integers::{BlockIter, TreeIter};
+use super::position::number_of;
 use crate::packed::element::Element;
-use crate::packed::intset::Intset;
 use crate::packed::listpack;
 use crate::table::iter::Iter;
 use crate::table::member::Member;
@@ -10,18 +11,16 @@ use crate::table::member::Member;
 pub enum Members<'a> {
     /// Set without members.
     None,
-    /// Intset and the index of the next member.
-    Intset(&'a Intset, usize),
+    /// Members of an intset.
+    Intset(BlockIter<'a>),
+    /// Members of an intset of several blocks.
+    LongIntset(TreeIter<'a>),
     /// Members of a listpack.
     Listpack(listpack::Iter<'a>),
     /// Members of a table.
     Table(Iter<'a, Member>),
-}
-
-impl<'a> Members<'a> {
-    pub(super) fn of_intset(ints: &'a Intset) -> Members<'a> {
-        Members::Intset(ints, 0)
-    }
+    /// The keys of integers, and then the members of a table.
+    Mixed(TreeIter<'a>, Option<Iter<'a, Member>>),
 }
 
 impl<'a> Iterator for Members<'a> {
@@ -29,15 +28,30 @@ impl<'a> Iterator for Members<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Element<'a>> {
-        match self {
-            Members::None => None,
-            Members::Intset(ints, index) => {
-                let number = ints.get(*index)?;
-                *index += 1;
-                Some(Element::Int(number))
-            }
-            Members::Listpack(elements) => elements.next(),
-            Members::Table(members) => members.next().map(|member| Element::Bytes(member.bytes())),
+        let texts = match self {
+            Members::None => return None,
+            Members::Intset(numbers) => return numbers.next().map(Element::Int),
+            Members::LongIntset(numbers) => return numbers.next().map(Element::Int),
+            Members::Listpack(elements) => return elements.next(),
+            Members::Table(texts) => texts,
+            Members::Mixed(keys, texts) => match keys.next() {
+                Some(key) => return Some(Element::Int(number_of(key))),
+                None => texts.as_mut()?,
+            },
+        };
+        texts.next().map(|member| Element::Bytes(member.bytes()))
+    }
+
+    /// Chooses the form once, and not for each member.
+    #[inline]
+    fn fold<B, F: FnMut(B, Element<'a>) -> B>(self, start: B, mut step: F) -> B {
+        if let Members::Intset(numbers) = self {
+            return numbers.map(Element::Int).fold(start, step);
         }
+        let mut folded = start;
+        for member in self {
+            folded = step(folded, member);
+        }
+        folded
     }
 }

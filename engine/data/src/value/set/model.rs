@@ -82,6 +82,21 @@ proptest! {
     }
 
     #[test]
+    fn adding_members_together_equals_adding_them_in_turn(
+        batches in prop::collection::vec(prop::collection::vec(members(), 1..9), 1..6)
+    ) {
+        let (mut together, mut in_turn, limits) = (Set::default(), Set::default(), small_limits());
+        for batch in batches {
+            let added = batch.iter().filter(|member| in_turn.add(member, &limits, SEED)).count();
+            prop_assert_eq!(together.add_all(&batch, batch.len(), &limits, SEED), added);
+            prop_assert_eq!(together.encoding(), in_turn.encoding());
+            prop_assert_eq!(texts(&together), texts(&in_turn));
+            prop_assert_eq!(together.to_intset(), in_turn.to_intset());
+            prop_assert!(together.is_table() || together.iter().eq(in_turn.iter()));
+        }
+    }
+
+    #[test]
     fn intersection_union_and_difference_match_btreeset(
         groups in prop::collection::vec(prop::collection::vec(members(), 0..25), 1..5)
     ) {
@@ -169,6 +184,8 @@ fn all_members_are_equally_likely() {
         of((0..10).map(|number| number.to_string())),
         of((0..7).map(|number| format!("m{number}"))),
         of((0..40).map(|number| format!("m{number}"))),
+        of((0..40).map(|number| number.to_string())),
+        of((0..40).map(|number| format!("{number:02}"))),
     ] {
         let mut counts = std::collections::BTreeMap::new();
         for _ in 0..set.len() * 100 {

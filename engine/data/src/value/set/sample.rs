@@ -4,16 +4,18 @@ use super::packed_members::PackedMembers;
 use super::{Form, Set};
 use crate::limits::Limits;
 use crate::packed::element::Element;
-use crate::packed::intset::Intset;
+use crate::packed::intset::Width;
 use crate::packed::listpack::Listpack;
 use crate::random::Random;
 use crate::table::HashSeed;
 use crate::value::collection::Collection;
-use std::collections::HashSet;
+use foldhash::{HashSet, HashSetExt};
 
 /// Selects from a list of all members if more than every third one is requested. Drawing until enough members differ
 /// would take longer.
 const DENSE: usize = 3;
+/// Drawing an integer from a block takes about as long as decoding this many.
+const DECODED_PER_DRAW: usize = 4;
 /// When fewer than one in this many members stays, `pop_many` selects the members that stay instead of those to remove.
 const FEW_STAY: usize = 5;
 
@@ -23,26 +25,37 @@ impl Set {
         let mut index = || random.below(self.len().max(1) as u64) as usize;
         match &self.form {
             Form::Empty => None,
-            Form::Intset(ints) => ints.get(index()).map(Element::Int),
+            Form::Intset(block) => block.get(index()).map(Element::Int),
+            Form::LongIntset(long) => long.numbers.random(random).map(Element::Int),
             Form::Listpack(pack) => pack.seek(index()).map(|cursor| pack.get(cursor)),
             Form::Table(table) => table
                 .random(random)
                 .map(|member| Element::Bytes(member.bytes())),
+            Form::Mixed(mixed) => mixed.random(random),
         }
     }
 
     /// Returns `count` distinct random members in no particular order, or all members if there are fewer.
     pub fn sample(&self, count: usize, random: &mut Random) -> Vec<Element<'_>> {
-        if count.saturating_mul(DENSE) < self.len()
-            && let Form::Table(table) = &self.form
-        {
-            let mut addresses = HashSet::with_capacity(count);
+        // Drawing from a listpack passes half of it, and drawing an integer takes as long as decoding several.
+        let dense = if self.is_intset() {
+            DENSE * DECODED_PER_DRAW
+        } else {
+            DENSE
+        };
+        if count.saturating_mul(dense) < self.len() && self.listpack().is_none() {
+            let mut seen = HashSet::with_capacity(count);
             let mut chosen = Vec::with_capacity(count);
             while chosen.len() < count
-                && let Some(member) = table.random(random)
+                && let Some(member) = self.random(random)
             {
-                if addresses.insert(member.bytes().as_ptr()) {
-                    chosen.push(Element::Bytes(member.bytes()));
+                // A text is known by its address, which spares reading it.
+                let identity = match member {
+                    Element::Int(number) => (true, number as usize),
+                    Element::Bytes(text) => (false, text.as_ptr().addr()),
+                };
+                if seen.insert(identity) {
+                    chosen.push(member);
                 }
             }
             return chosen;
@@ -60,10 +73,15 @@ impl Set {
         random: &mut Random,
         visit: &mut dyn FnMut(Element<'_>),
     ) {
-        if count > 1
-            && let Form::Listpack(pack) = &self.form
-        {
-            let all: Vec<Element<'_>> = pack.iter().collect();
+        let lists_all = match &self.form {
+            Form::Listpack(_) => count > 1,
+            Form::Intset(block) => {
+                (1..count.saturating_mul(DECODED_PER_DRAW)).contains(&block.len())
+            }
+            _ => false,
+        };
+        if lists_all {
+            let all: Vec<Element<'_>> = self.iter().collect();
             (0..count).for_each(|_| visit(all[random.below(all.len() as u64) as usize]));
             return;
         }
@@ -105,14 +123,14 @@ impl Set {
         let stay = self.len() - count;
         let mut taken = PackedMembers::with_capacity(count);
         match &self.form {
-            Form::Table(_) if !self.is_rebuilt_by_pops(count) => {
+            Form::Table(_) | Form::Mixed(_) if !self.is_rebuilt_by_pops(count) => {
                 for _ in 0..count {
                     if let Some(member) = self.pop(random) {
                         taken.push(Element::Bytes(&member));
                     }
                 }
             }
-            Form::Table(_) => {
+            Form::Table(_) | Form::Mixed(_) => {
                 let mut staying = Set::empty_listpack();
                 for member in self.sample(stay, random) {
                     member.with_bytes(|member| staying.add(member, limits, seed));
@@ -137,23 +155,16 @@ impl Set {
         let staying = &mut order[count..];
         staying.sort_unstable();
         let staying = staying.iter().map(|index| all[*index]);
-        let form = match &self.form {
-            Form::Intset(_) => {
-                let mut ints = Intset::new();
-                staying
-                    .filter_map(|member| member.as_int())
-                    .for_each(|number| {
-                        ints.insert(number);
-                    });
-                Form::Intset(ints)
-            }
-            _ => {
-                let mut pack = Listpack::new();
-                staying.for_each(|member| pack.push_back(member));
-                Form::Listpack(pack)
+        *self = if self.is_intset() {
+            let numbers: Vec<i64> = staying.filter_map(|member| member.as_int()).collect();
+            Set::intset_of(&numbers, Width::Two)
+        } else {
+            let mut pack = Listpack::new();
+            staying.for_each(|member| pack.push_back(member));
+            Set {
+                form: Form::Listpack(pack),
             }
         };
-        self.form = form;
         taken
     }
 }
