@@ -81,7 +81,7 @@ fn a_key_takes_at_most_70_bytes() {
     }
     assert!(costs.iter().all(|&(_, cost)| cost <= 70.0), "{costs:?}");
 
-    // An expiry takes 8 bytes in the entry and 8 in the wheel, plus at most the step to the next size class.
+    // An expiry takes 5 bytes in the entry and 8 in the wheel, plus at most the step to the next size class.
     let plain = used();
     for number in 0..100_000 {
         db.set_expiry(
@@ -90,7 +90,7 @@ fn a_key_takes_at_most_70_bytes() {
         );
     }
     let expiry_cost = (used() - plain) as f64 / 100_000.0;
-    assert!(expiry_cost <= 18.0, "{expiry_cost}");
+    assert!(expiry_cost <= 15.0, "{expiry_cost}");
 
     // A shrinking database frees memory. What remains are keys with an expiry, whose entries are in the next size
     // class, and as many stale positions in the wheel.

@@ -26,7 +26,7 @@ pub use prefetch::{Lookups, MOST_PREFETCHED};
 
 use super::chunk::{self, Chunk, SlotTable};
 use super::cold::Extent;
-use super::entry::{Detached, Entry, EntryBox, EntryMut, WheelMark};
+use super::entry::{Detached, Entry, EntryBox, EntryMut, WheelMark, expiry_len};
 use super::expiry_wheel::{Due, KeyId, Step};
 use super::field_wheel::{self, FieldWheel};
 use super::key::{HashSeed, Key};
@@ -310,7 +310,7 @@ impl Database {
             let (expiry, access) = (expiry(old), access(Some(entry.access())));
             entry.set_access(access);
             // No count changes if the size stays the same, and a lifetime is at most replaced.
-            if expiry.is_some() == old.is_some() && entry.overwrite_bytes(&value) {
+            if expiry_len(expiry) == entry.entry().expiry_len() && entry.overwrite_bytes(&value) {
                 if let Some(at) = expiry {
                     entry.replace_expiry(
                         at,

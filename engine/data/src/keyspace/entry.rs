@@ -2,12 +2,13 @@
 //!
 //! ```text
 //! +--------+--------------+---------------+---------------+-----+------------------------------------------+
-//! | header | access clock | expiry        | key length    | key | Int: 8     Embedded: bytes               |
-//! | 2      | 3            | 8, if flagged | if 63 or more | ..  | boxed: 8   InlineRaw: length, then bytes |
+//! | header | access clock | expiry        | key length    | key | Int: 2, 4 or 8   Embedded: bytes         |
+//! | 2      | 3            | 5, if flagged | if 63 or more | ..  | boxed: 8   InlineRaw: length, then bytes |
 //! +--------+--------------+---------------+---------------+-----+------------------------------------------+
 //!
 //! lengths: one byte if below 255, else 255 and four bytes. All numbers little-endian.
 //! boxed: the address of a box; or a list, hash, set or sorted set itself, which is a thin pointer.
+//! entry/expiry.rs has the longer form of a distant expiry.
 //! cold.rs has the form of a value that is on a disk, and entry/compressed.rs that of a compressed one.
 //! ```
 //!
@@ -20,11 +21,13 @@ mod body;
 mod compressed;
 mod defrag;
 mod edit;
+mod expiry;
 mod header;
 mod kind;
 
 pub use compressed::{Dictionary, Expander, PlainCopy};
 pub use edit::{EntryHandle, EntryMut};
+pub(super) use expiry::expiry_len;
 pub(super) use header::WheelMark;
 
 use super::cold::{self, Cold, Outline};
@@ -98,7 +101,7 @@ impl EntryBox {
         debug_assert_eq!(header.has_expiry(), expiry.is_some());
         let is_long = key.len() >= Header::LONG_KEY;
         let key_len = key.len() + if is_long { length_len(key.len()) } else { 0 };
-        let len = FIXED + expiry.map_or(0, |_| 8) + key_len + body.len();
+        let len = FIXED + expiry_len(expiry) + key_len + body.len();
         let in_slab = slabs.allocate(len);
         let block = in_slab.unwrap_or_else(|| {
             NonNull::from(Box::leak(Box::<[u8]>::new_uninit_slice(size_class(len)))).cast()
@@ -109,7 +112,7 @@ impl EntryBox {
         writer.bytes(&header.with_slab(in_slab.is_some()).0.to_le_bytes());
         writer.bytes(&access.to_le_bytes()[..3]);
         if let Some(expiry) = expiry {
-            writer.bytes(&expiry.0.to_le_bytes());
+            writer.expiry(expiry);
         }
         if is_long {
             writer.length(key.len());
@@ -243,13 +246,6 @@ impl<'a> Entry<'a> {
     pub fn key(&self) -> &'a [u8] {
         let (start, length) = self.key_run();
         self.bytes_at(start, length)
-    }
-
-    /// Returns the expiry time, if the key expires.
-    #[inline]
-    pub fn expiry(&self) -> Option<UnixMillis> {
-        let expires = self.header().has_expiry();
-        expires.then(|| UnixMillis(self.read_u64(FIXED) as i64))
     }
 
     /// Returns the access clock: 24 bits of LRU time or LFU counter.
@@ -460,7 +456,7 @@ impl<'a> Entry<'a> {
     #[inline]
     fn key_run(&self) -> (usize, usize) {
         let header = self.header();
-        let at = FIXED + if header.has_expiry() { 8 } else { 0 };
+        let at = FIXED + self.expiry_len();
         match header.key_len() {
             Some(length) => (at, length),
             None => self.run_at(at),
@@ -481,7 +477,7 @@ impl<'a> Entry<'a> {
             Some(length) => (at, length),
             None if matches!(header.kind(), Kind::InlineRaw | Kind::Compressed) => self.run_at(at),
             None if header.kind() == Kind::Cold => (at, self.cold_bytes().len()),
-            None => (at, 8),
+            None => (at, header.word_len()),
         };
         start + length
     }
@@ -494,6 +490,7 @@ impl<'a> Entry<'a> {
             (None, Kind::InlineRaw) => Body::Raw(self.inline_at(at)),
             (None, Kind::Compressed) => Body::Compressed(self.inline_at(at)),
             (None, Kind::Cold) => Body::Cold(self.cold_bytes()),
+            (None, Kind::Int) => Body::Int(self.int_at(at), header.word_len()),
             // SAFETY: the entry ends with a word.
             (None, kind) => Body::Word(kind, unsafe { self.0.add(at).cast().read() }),
         }
@@ -561,6 +558,16 @@ impl<'a> Entry<'a> {
                 true => Box::new(value.read()),
                 false => Box::from_raw(value),
             }
+        }
+    }
+
+    /// The value of the kind `Int`, which is at offset `at`.
+    #[inline]
+    fn int_at(&self, at: usize) -> i64 {
+        match self.header().word_len() {
+            2 => i16::from_le_bytes(self.bytes_at(at, 2).try_into().expect("two bytes")).into(),
+            4 => i32::from_le_bytes(self.bytes_at(at, 4).try_into().expect("four bytes")).into(),
+            _ => self.read_u64(at) as i64,
         }
     }
 

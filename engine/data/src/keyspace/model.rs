@@ -130,9 +130,13 @@ impl Model {
         match how % 3 {
             0 => {
                 let is_int = entry.value().encoding().name() == "int";
-                assert_eq!(entry.overwrite_int(how as i64), is_int);
-                if is_int {
-                    known.value = (how as i64).to_string().into_bytes();
+                // Each integer has room for the first number, and only some have room for the second.
+                for number in [i64::from(how as i16), how as i64 >> (how % 64)] {
+                    let has_fitted = entry.overwrite_int(number);
+                    assert!(has_fitted == is_int || is_int && i16::try_from(number).is_err());
+                    if has_fitted {
+                        known.value = number.to_string().into_bytes();
+                    }
                 }
             }
             1 => {

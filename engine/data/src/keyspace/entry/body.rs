@@ -23,7 +23,7 @@ const USUAL_HEAD: usize = 96;
 pub(super) const LONG: u8 = u8::MAX;
 const _: () = assert!(NewValue::EMBEDDED_MAX <= Header::LONGEST_EMBEDDED);
 
-/// An integer, the address of a box, or a collection for which [`fits_word`] is true. Such a
+/// The address of a box, or a collection for which [`fits_word`] is true. Such a
 /// collection may have padding.
 pub(super) type Word = MaybeUninit<[u8; 8]>;
 
@@ -39,6 +39,8 @@ const _: () = assert!(
 /// Value in the form in which an entry stores it.
 #[derive(Clone, Copy)]
 pub(super) enum Body<'a> {
+    /// An integer, and its two, four or eight bytes.
+    Int(i64, usize),
     Word(Kind, Word),
     /// Invariant: the header can hold the length.
     Embedded(&'a [u8]),
@@ -73,8 +75,9 @@ impl<'a> Body<'a> {
         }
     }
 
+    #[inline]
     pub(super) fn int(number: i64) -> Body<'a> {
-        Body::Word(Kind::Int, Word::new(number.to_le_bytes()))
+        Body::Int(number, int_len(number))
     }
 
     pub(super) fn heap(bytes: impl Into<LongString>) -> Body<'a> {
@@ -104,6 +107,7 @@ impl<'a> Body<'a> {
     #[inline]
     pub(super) fn describe(self, header: Header) -> Header {
         match self {
+            Body::Int(_, len) => header.with_int(len),
             Body::Word(kind, _) => header.with_form(kind, 0),
             Body::Embedded(bytes) => header.with_form(Kind::Embedded, bytes.len()),
             Body::Raw(_) => header.with_form(Kind::InlineRaw, 0),
@@ -116,10 +120,23 @@ impl<'a> Body<'a> {
     #[inline]
     pub(super) fn len(self) -> usize {
         match self {
+            Body::Int(_, len) => len,
             Body::Word(..) => 8,
             Body::Embedded(bytes) | Body::Cold(bytes) => bytes.len(),
             Body::Raw(bytes) | Body::Compressed(bytes) => length_len(bytes.len()) + bytes.len(),
         }
+    }
+}
+
+/// Least number of bytes in which an entry can store this integer.
+#[inline]
+pub(super) fn int_len(number: i64) -> usize {
+    if i16::try_from(number).is_ok() {
+        2
+    } else if i32::try_from(number).is_ok() {
+        4
+    } else {
+        8
     }
 }
 
@@ -168,6 +185,9 @@ impl Writer {
     #[inline]
     pub(super) fn body(&mut self, body: Body<'_>) {
         match body {
+            Body::Int(number, 2) => self.bytes(&(number as i16).to_le_bytes()),
+            Body::Int(number, 4) => self.bytes(&(number as i32).to_le_bytes()),
+            Body::Int(number, _) => self.bytes(&number.to_le_bytes()),
             // SAFETY: the caller of `at` guarantees the room.
             Body::Word(_, word) => unsafe {
                 self.0.cast().write(word);

@@ -4,10 +4,10 @@ use std::mem;
 use std::ops::Range;
 use std::ptr::NonNull;
 
-use super::body::{Body, Writer};
+use super::body::{Body, Writer, int_len};
 use super::header::{Header, WheelMark};
 use super::kind::Kind;
-use super::{ACCESS_AT, Entry, EntryBox, FIXED, block_size};
+use super::{ACCESS_AT, Entry, EntryBox, FIXED, block_size, expiry_len};
 use crate::keyspace::cold::Cold;
 use crate::keyspace::slabs::{Slabs, prefetch_to_free};
 use crate::table::cell::Cell;
@@ -131,15 +131,17 @@ impl<'a> EntryMut<'a> {
         unsafe { self.write_header(self.entry().header().with_epoch(epoch)) };
     }
 
-    /// Replaces an integer by another one. Returns false, and changes nothing, if the value has another encoding.
+    /// Replaces an integer by another one. Returns false, and changes nothing, if the value has another encoding or too few bytes.
     #[inline]
     pub fn overwrite_int(&mut self, number: i64) -> bool {
-        let is_int = self.entry().header().kind() == Kind::Int;
-        if is_int {
-            // SAFETY: an integer has eight bytes.
-            unsafe { self.writer(self.entry().value_at()) }.body(Body::int(number));
+        let header = self.entry().header();
+        let fits = header.kind() == Kind::Int && int_len(number) <= header.word_len();
+        if fits {
+            // SAFETY: the new integer takes as many bytes as the old one.
+            unsafe { self.writer(self.entry().value_at()) }
+                .body(Body::Int(number, header.word_len()));
         }
-        is_int
+        fits
     }
 
     /// Replaces a string within the entry by one of the same length and encoding. Returns false, and changes nothing, in any
@@ -261,7 +263,7 @@ impl<'a> EntryMut<'a> {
         slabs: &Slabs,
     ) {
         let entry = self.entry();
-        if entry.header().has_expiry() != expiry.is_some() {
+        if entry.expiry_len() != expiry_len(expiry) {
             let moved = entry.repack(expiry, mark, entry.body(), slabs);
             // The new entry owns the box of the value.
             self.exchange(moved).free_shell();
@@ -270,12 +272,12 @@ impl<'a> EntryMut<'a> {
         }
     }
 
-    /// As [`EntryMut::set_expiry`], for an entry that has an expiry and keeps one.
+    /// As [`EntryMut::set_expiry`], for an entry whose expiry takes as many bytes as the new one.
     #[inline]
     pub(in crate::keyspace) fn replace_expiry(&mut self, expiry: UnixMillis, mark: WheelMark) {
-        assert!(self.entry().header().has_expiry());
-        // SAFETY: the entry has an expiry.
-        unsafe { self.writer(FIXED) }.bytes(&expiry.0.to_le_bytes());
+        assert_eq!(self.entry().expiry_len(), expiry_len(Some(expiry)));
+        // SAFETY: the new expiry takes the place of the old one.
+        unsafe { self.writer(FIXED) }.expiry(expiry);
         self.set_mark(mark);
     }
 
@@ -291,7 +293,7 @@ impl<'a> EntryMut<'a> {
         let entry = self.entry();
         let (header, at) = (entry.header(), entry.value_at());
         let (old, new) = (entry.len(), at + body.len());
-        let fits = header.has_expiry() == expiry.is_some()
+        let fits = entry.expiry_len() == expiry_len(expiry)
             && !header.kind().has_outside_bytes()
             && !entry.is_compressed()
             && (new == old || block_size(header, new) == block_size(header, old));
@@ -308,7 +310,7 @@ impl<'a> EntryMut<'a> {
         unsafe {
             self.write_header(body.describe(header).with_expiry(expiry.is_some(), mark));
             if let Some(expiry) = expiry {
-                self.writer(FIXED).bytes(&expiry.0.to_le_bytes());
+                self.writer(FIXED).expiry(expiry);
             }
             self.writer(at).body(body);
         }

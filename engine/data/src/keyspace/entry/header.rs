@@ -3,12 +3,12 @@
 //! ```text
 //! from the low bit: form 6 | expiry 2 | key length 6 | epoch 1 | in a slab 1
 //!
-//! form         the kind; for an embedded string its length is added
+//! form         the kind; for an embedded string its length is added, and short integers have forms of their own
 //! expiry       0 for none, or the wheel mark
 //! key length   63 if the key has a length field
 //! ```
 
-use super::kind::Kind;
+use super::kind::{INT_16, INT_32, Kind};
 
 /// Relation between an entry and its position in the expiry wheel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +58,27 @@ impl Header {
     #[inline]
     pub(super) fn embedded_len(self) -> Option<usize> {
         self.get(Header::FORM).checked_sub(Kind::Embedded as usize)
+    }
+
+    /// Number of bytes of the value, if it is an integer or boxed.
+    #[inline]
+    pub(super) fn word_len(self) -> usize {
+        match self.get(Header::FORM) {
+            INT_16 => 2,
+            INT_32 => 4,
+            _ => 8,
+        }
+    }
+
+    /// Sets the form of an integer of two, four or eight bytes.
+    #[inline]
+    pub(super) fn with_int(self, len: usize) -> Header {
+        let form = match len {
+            2 => INT_16,
+            4 => INT_32,
+            _ => Kind::Int as usize,
+        };
+        self.with(Header::FORM, form)
     }
 
     /// Sets the kind. `embedded_len` is 0 for all other kinds.

@@ -23,8 +23,13 @@ macro_rules! kinds {
             Cold,
             Compressed,
             /// Comes last: all remaining forms are its lengths.
-            Embedded,
+            Embedded = [$($form),*].len() as u8 + 7,
         }
+
+        /// The two forms between the others and the embedded strings are those of integers of two and four bytes.
+        pub(super) const INT_16: usize = Kind::Compressed as usize + 1;
+        pub(super) const INT_32: usize = INT_16 + 1;
+        const _: () = assert!(INT_32 + 1 == Kind::Embedded as usize);
 
         impl Kind {
             #[inline]
@@ -33,7 +38,7 @@ macro_rules! kinds {
                 const COMPRESSED: usize = Kind::Compressed as usize;
                 const EMBEDDED: usize = Kind::Embedded as usize;
                 match form {
-                    0 => Kind::Int,
+                    0 | INT_16 | INT_32 => Kind::Int,
                     1 => Kind::InlineRaw,
                     2 => Kind::HeapRaw,
                     $($form => Kind::$variant,)*
@@ -79,7 +84,7 @@ macro_rules! kinds {
                 // SAFETY: the kind determines the type of the value. The entry owns the value and is not changed during 'a.
                 unsafe {
                     match self.header().kind() {
-                        Kind::Int => ValueRef::String(StringRef::Int(self.read_u64(at) as i64)),
+                        Kind::Int => ValueRef::String(StringRef::Int(self.int_at(at))),
                         Kind::Embedded => unreachable!("it has a length"),
                         Kind::Cold | Kind::Compressed => unreachable!("a value is fetched or expanded before it is used"),
                         Kind::InlineRaw => ValueRef::String(StringRef::Raw(self.inline_at(at))),
