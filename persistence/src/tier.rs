@@ -14,7 +14,6 @@ use engine::tier::Codec;
 use engine::time::UnixMillis;
 use engine::value::Encoding;
 use engine::value::collection::Collection;
-use engine::value::list::List;
 use engine::value::string::StringValue;
 use engine::value::{Value, ValueRef};
 
@@ -176,7 +175,7 @@ impl<'a> Stored<'a> {
         Some(
             match values::read(self.layout, &mut reader, &mut maker).ok()? {
                 Value::List(list) if list.listpack().is_some() == is_general => {
-                    Value::List(Box::new(List::packed_if(list.nodes(), |_| !is_general)))
+                    Value::List(Box::new(list.packed_if(|_| !is_general)))
                 }
                 Value::SortedSet(mut set) if is_general && self.extra.is_empty() => {
                     set.pack_if_few();

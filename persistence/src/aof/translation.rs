@@ -16,7 +16,6 @@ use engine::search::schema;
 use engine::time::UnixMillis;
 use engine::value::array::{Array, MAX_INDEX};
 use engine::value::hash::Hash;
-use engine::value::list::End;
 use engine::value::paged::Paged;
 use engine::value::{Contents, Value, ValueRef};
 
@@ -226,8 +225,7 @@ impl Script {
         match value.as_ref() {
             ValueRef::String(string) => self.command(&[b"SET", key, &string.to_vec()]),
             ValueRef::List(list) => {
-                let elements = list.iter(End::Front);
-                self.add([b"RPUSH", key], elements.map(|element| [element.to_vec()]))?;
+                self.add([b"RPUSH", key], list.texts().map(|text| [text]))?;
             }
             ValueRef::Set(set) => {
                 let members = set.iter();

@@ -58,9 +58,9 @@ fn describe(
     Ok(())
 }
 
-/// Describes a list's nodes. They are never compressed.
+/// Describes a list's nodes. `ql_compressed` stands for Redis's own compression, which its parameter turns on.
 fn describe_nodes(list: &List, limits: &Limits) -> Result<String, CommandError> {
-    let (count, mut bytes) = (list.nodes().len(), 0);
+    let (count, mut bytes) = (list.node_count(), 0);
     list.inspect_nodes(|node| bytes += node.bytes().len())
         .map_err(|_| UNREADABLE)?;
     Ok(format!(

@@ -130,8 +130,8 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, end: End)
         Some(value) => match List::of(value) {
             None => Payload::WrongType,
             Some(list) => list
-                .peek(end)
-                .map_or(Payload::Nothing, |element| Payload::Bytes(element.to_vec())),
+                .peek(end, |element| Payload::Bytes(element.to_vec()))
+                .unwrap_or(Payload::Nothing),
         },
     }
 }

@@ -87,10 +87,8 @@ fn look(
         return Ok(());
     };
     let (end, skip) = distance(integer(args.at(2))?);
-    match list.iter_from(end, skip).next() {
-        Some(element) => reply_element(reply, element),
-        None => reply.null(),
-    }
+    list.get(end, skip, |element| reply_element(reply, element))
+        .unwrap_or_else(|| reply.null());
     Ok(())
 }
 

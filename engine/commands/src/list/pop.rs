@@ -77,10 +77,8 @@ fn pop(
             list.leave();
         }
         (Some(list), None) => {
-            match list.peek(end) {
-                Some(element) => reply_element(reply, element),
-                None => reply.null(),
-            }
+            list.peek(end, |element| reply_element(reply, element))
+                .unwrap_or_else(|| reply.null());
             finish_pop(list, end, 1);
         }
         (Some(list), Some(count)) => {
@@ -95,8 +93,7 @@ fn pop(
 /// Writes an array of the `count` elements nearest to an end.
 pub(super) fn reply_front(reply: &mut ReplyWriter<'_>, list: &List, end: End, count: usize) {
     reply.array(count);
-    let elements = list.iter(end).take(count);
-    elements.for_each(|element| reply_element(reply, element));
+    list.visit(end, 0, count, |element| reply_element(reply, element));
 }
 
 /// Removes `count` elements from an end and commits the change.

@@ -91,8 +91,9 @@ fn range(
     };
     let (from, count) = span.within(list.len());
     reply.array(count);
-    let elements = list.iter_from(End::Front, from).take(count);
-    elements.for_each(|element| reply_element(reply, element));
+    list.visit(End::Front, from, count, |element| {
+        reply_element(reply, element)
+    });
     Ok(())
 }
 

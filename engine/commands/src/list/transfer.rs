@@ -139,8 +139,8 @@ pub(crate) fn gather(
             None => Payload::WrongType,
             Some(_) if key == DESTINATION => Payload::Present,
             Some(list) => list
-                .peek(ends.from)
-                .map_or(Payload::Nothing, |element| Payload::Bytes(element.to_vec())),
+                .peek(ends.from, |element| Payload::Bytes(element.to_vec()))
+                .unwrap_or(Payload::Nothing),
         },
     }
 }

@@ -230,7 +230,7 @@ impl Copying {
     fn copy_some(&mut self, source: &List, limit: NodeLimit, budget: &mut Budget) {
         let reply = &mut ReplyWriter::new(&mut self.reply, Protocol::Resp2);
         while self.missing > 0 && !budget.is_spent() {
-            for element in self.cursor.next_node(source).take(self.missing) {
+            self.missing -= self.cursor.visit_node(source, self.missing, |element| {
                 element.with_bytes(|bytes| {
                     reply.bulk(bytes);
                     self.batch.elements.make_room(bytes.len(), 1, limit);
@@ -239,8 +239,7 @@ impl Copying {
                     budget.spend_on_memory(2 * bytes.len());
                 });
                 budget.spend(ELEMENT_WORK);
-                self.missing -= 1;
-            }
+            });
         }
     }
 }
@@ -283,7 +282,7 @@ fn pace(context: &mut ShardContext<'_>, args: &Args<'_>, _: DataAccess) -> Comma
     let work = if context.owned_slots().holds(args.at(SOURCE)) {
         let source = context.shard().hot_value_as::<List>(db, args.at(SOURCE));
         source.map_or(0, |source| {
-            let element_bytes = source.allocated() / source.len().max(1);
+            let element_bytes = source.mean_element_bytes();
             request.count_from(source).unwrap_or(0) * (ELEMENT_WORK + 2 * element_bytes)
         })
     } else {
@@ -438,21 +437,27 @@ fn log_push(list: &mut Guard<'_, List>, to: End, elements: &List) {
     if !list.log().is_read {
         return;
     }
-    let mut rest = elements.iter(to.opposite()).peekable();
-    while let Some(first) = rest.next() {
-        let mut words: OwnedArgs = [pushing(to), list.key()].into_iter().collect();
-        first.with_bytes(|bytes| words.push(bytes));
-        // A fixed limit would repeat a very long key for each element.
-        let mut room = LOGGED_PUSH_BYTES
-            .max(list.key().len())
-            .saturating_sub(first.with_bytes(<[u8]>::len));
-        while let Some(next) = rest.peek()
-            && let Some(left) = room.checked_sub(next.with_bytes(<[u8]>::len) + "$0\r\n\r\n".len())
+    // The command that is being filled, and the bytes that it can still take.
+    let mut open: Option<(OwnedArgs, usize)> = None;
+    let mut add = |bytes: &[u8]| {
+        if let Some((words, room)) = &mut open
+            && let Some(left) = room.checked_sub(bytes.len() + "$0\r\n\r\n".len())
         {
-            next.with_bytes(|bytes| words.push(bytes));
-            room = left;
-            rest.next();
+            words.push(bytes);
+            *room = left;
+            return;
         }
+        let words = [pushing(to), list.key(), bytes].into_iter().collect();
+        // A fixed limit would repeat a very long key for each element.
+        let room = LOGGED_PUSH_BYTES.max(list.key().len());
+        if let Some((full, _)) = open.replace((words, room.saturating_sub(bytes.len()))) {
+            list.log().instead_owned(full);
+        }
+    };
+    elements.visit(to.opposite(), 0, usize::MAX, |element| {
+        element.with_bytes(&mut add)
+    });
+    if let Some((words, _)) = open {
         list.log().instead_owned(words);
     }
 }

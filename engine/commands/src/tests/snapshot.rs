@@ -19,7 +19,7 @@ use engine::shard::context::{Caller, ShardContext};
 use engine::shard::{DbIndex, Shard, WalkWatch};
 use engine::time::UnixMillis;
 use engine::value::hash::{NewExpiry, Rules};
-use engine::value::list::{List, NodeLimit, NodeRef};
+use engine::value::list::NodeLimit;
 use engine::value::stream::Stream;
 use engine::value::stream::id::StreamId;
 use engine::value::stream::past::Part;
@@ -102,8 +102,8 @@ fn copy_some(value: ValueMut<'_>, copy: &mut Value) -> bool {
             string.read_past(&mut |bytes| copy.extend_from_slice(bytes))
         }
         (ValueMut::List(list), Value::List(copy)) => list.read_past(&mut |node| {
-            let nodes: Vec<NodeRef<'_>> = copy.nodes().chain([node]).collect();
-            **copy = List::from_nodes(nodes, NodeLimit::of(&limits));
+            copy.append_node(node);
+            **copy = std::mem::take(&mut **copy).finish(NodeLimit::of(&limits));
         }),
         (ValueMut::Stream(stream), Value::Stream(copy)) => {
             stream.read_past(&mut |part| add_part(part, copy))

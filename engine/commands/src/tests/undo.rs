@@ -134,7 +134,7 @@ fn describe(value: ValueRef<'_>) -> String {
     let mut parts = Vec::new();
     match value {
         ValueRef::String(string) => parts.push(format!("{:?}", string.to_vec())),
-        ValueRef::List(list) => parts.extend(list.nodes().map(|node| format!("{node:?}"))),
+        ValueRef::List(list) => list.for_each_node(|node| parts.push(format!("{node:?}"))),
         ValueRef::Hash(hash) => hash.for_each_timed(&mut |name, value, expiry| {
             parts.push(format!("{name:?} {value:?} {expiry:?}"));
         }),

@@ -4,28 +4,27 @@
 //! [`List::settle`], which must be called after elements were removed or replaced. Redis 7.2 changes it at the same
 //! moments. A quicklist is not converted while a point-in-time read of it is active.
 //!
-//! Inner nodes are deliberately not compressed: `list-compress-depth` is accepted but has no effect.
+//! The inner nodes of a long list are compressed, whatever `list-compress-depth` says; see `list/nodes/inner.rs`.
 
 mod excerpt;
-mod iter;
 mod node;
 mod nodes;
 mod past;
 mod pieces;
 mod quicklist;
+mod read;
 
 use super::collection::Collection;
 use crate::defrag::Mover;
-use crate::packed::element::{Element, Wanted};
+use crate::packed::element::Wanted;
 use crate::packed::listpack::{Listpack, is_ambiguous};
 use crate::table::past::PastReads;
 use crate::thin::ThinBox;
 use crate::value::Encoding;
 pub use excerpt::{Chain, Excerpt};
-pub use iter::{Iter, NodeCursor};
-use node::Node;
 pub use node::{NodeLimit, NodeRef};
 use quicklist::Quicklist;
+pub use read::NodeCursor;
 
 /// One of the two ends of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,41 +79,31 @@ impl Default for Form {
 }
 
 impl List {
-    /// Creates a list from copies of these nodes. A node keeps its size even if it exceeds `limit`.
-    pub fn from_nodes<'a>(nodes: impl IntoIterator<Item = NodeRef<'a>>, limit: NodeLimit) -> List {
-        List::packed_if(nodes, |pack| limit.admits(pack))
-    }
-
-    /// As [`List::from_nodes`]. A single node gets the encoding "listpack" if `is_packed` says so.
-    pub fn packed_if<'a>(
-        nodes: impl IntoIterator<Item = NodeRef<'a>>,
-        is_packed: impl Fn(&Listpack) -> bool,
-    ) -> List {
-        let mut quick = Quicklist::default();
-        for node in nodes {
-            quick.push_node(node);
-        }
-        List::of_quick(quick, is_packed)
-    }
-
-    /// Appends a copy of a node. [`List::finish`] has to follow the last one.
+    /// Appends a copy of a node, which keeps its size whatever the limits are. [`List::finish`] has to follow the last one.
     pub fn append_node(&mut self, node: NodeRef<'_>) {
         self.make_quick().push_node(node);
     }
 
     /// Chooses the encoding of a list that was built of nodes.
     pub fn finish(self, limit: NodeLimit) -> List {
-        match self.0 {
-            Form::Quick(quick) => List::of_quick(quick.into_inner(), |pack| limit.admits(pack)),
-            Form::Packed(_) => self,
+        self.packed_if(|pack| limit.admits(pack))
+    }
+
+    /// Chooses the encoding anew. A single node gets the encoding "listpack" if `is_packed` says so.
+    pub fn packed_if(self, is_packed: impl Fn(&Listpack) -> bool) -> List {
+        let quick = match self.0 {
+            Form::Packed(pack) => Quicklist::of(pack),
+            Form::Quick(quick) => quick.into_inner(),
+        };
+        match quick.into_listpack(is_packed) {
+            Ok(pack) => List(Form::Packed(pack)),
+            Err(quick) => List(Form::Quick(ThinBox::new(quick))),
         }
     }
 
     fn make_quick(&mut self) -> &mut Quicklist {
         if let Form::Packed(pack) = &mut self.0 {
-            let mut quick = Quicklist::default();
-            quick.push_pack(std::mem::take(pack));
-            self.0 = Form::Quick(ThinBox::new(quick));
+            self.0 = Form::Quick(ThinBox::new(Quicklist::of(std::mem::take(pack))));
         }
         match &mut self.0 {
             Form::Quick(quick) => quick,
@@ -131,19 +120,6 @@ impl List {
         &mut self.0
     }
 
-    fn of_quick(quick: Quicklist, is_packed: impl Fn(&Listpack) -> bool) -> List {
-        match quick.into_listpack(is_packed) {
-            Ok(pack) => List(Form::Packed(pack)),
-            Err(quick) => List(Form::Quick(ThinBox::new(quick))),
-        }
-    }
-
-    /// Iterates over the nodes from front to back. A "listpack" has one node.
-    pub fn nodes(&self) -> impl ExactSizeIterator<Item = NodeRef<'_>> {
-        let numbers = 0..self.node_count();
-        numbers.map(|number| self.node(number).expect("it is in range"))
-    }
-
     /// Returns the listpack of a list with the encoding "listpack".
     pub fn listpack(&self) -> Option<&Listpack> {
         match &self.0 {
@@ -152,18 +128,26 @@ impl List {
         }
     }
 
-    fn node_count(&self) -> usize {
+    /// Number of nodes. A "listpack" has one.
+    pub fn node_count(&self) -> usize {
         match &self.0 {
             Form::Packed(_) => 1,
             Form::Quick(quick) => quick.nodes.len(),
         }
     }
 
-    fn node(&self, number: usize) -> Option<NodeRef<'_>> {
-        match &self.0 {
-            Form::Packed(pack) => (number == 0).then_some(NodeRef::Packed(pack)),
-            Form::Quick(quick) => quick.nodes.get(number).map(Node::as_ref),
+    /// False if no node is compressed.
+    pub(super) fn may_have_compressed_nodes(&self) -> bool {
+        self.ring().is_some_and(|nodes| nodes.compresses())
+    }
+
+    /// An estimate of the bytes of an element. The memory of compressed nodes would make it far too low.
+    pub fn mean_element_bytes(&self) -> usize {
+        let mut bytes = self.allocated();
+        if self.may_have_compressed_nodes() {
+            bytes = bytes.max(self.node_count() * node::SAFE_BYTES);
         }
+        bytes / self.len().max(1)
     }
 
     /// Returns the node that contains the element at `index`, and the offset within that node.
@@ -185,13 +169,14 @@ impl List {
         }
     }
 
-    /// Converts a quicklist back into one listpack if it has become small enough.
+    /// Expands the nodes that have come near an end. Converts a quicklist back into one listpack if it has become small enough.
     #[inline]
     pub fn settle(&mut self, limit: NodeLimit) {
-        if let Form::Quick(quick) = &mut self.0
-            && quick.nodes.len() <= 1
-            && quick.nodes.past_read_left().is_none()
-        {
+        let Form::Quick(quick) = &mut self.0 else {
+            return;
+        };
+        quick.nodes.settle();
+        if quick.nodes.len() <= 1 && quick.nodes.past_read_left().is_none() {
             match std::mem::take(&mut **quick).into_listpack(|pack| limit.admits_half(pack)) {
                 Ok(pack) => self.0 = Form::Packed(pack),
                 Err(same) => **quick = same,
@@ -215,72 +200,9 @@ impl List {
         if let (Form::Quick(quick), Form::Quick(nodes)) = (&mut self.0, &mut other.0) {
             return quick.attach(end, std::mem::take(&mut **nodes));
         }
-        for element in other.iter(end.opposite()) {
+        other.visit(end.opposite(), 0, usize::MAX, |element| {
             element.with_bytes(|bytes| self.push(end, bytes, limit));
-        }
-    }
-
-    /// Returns the element at an end.
-    #[inline]
-    pub fn peek(&self, end: End) -> Option<Element<'_>> {
-        self.iter(end).next()
-    }
-
-    /// Returns the element at `index`, counted from the front.
-    pub fn get(&self, index: usize) -> Option<Element<'_>> {
-        self.iter_from(End::Front, index).next()
-    }
-
-    /// Iterates over all elements, starting at the end `from`.
-    #[inline]
-    pub fn iter(&self, from: End) -> Iter<'_> {
-        Iter::whole(self, from)
-    }
-
-    /// Iterates over the elements, starting at the end `from`, without the first `skip` ones.
-    pub fn iter_from(&self, from: End, skip: usize) -> Iter<'_> {
-        Iter::skipping(self, from, skip)
-    }
-
-    /// Passes the distance from an end of each element that equals `bytes` to `found`, while that
-    /// returns true. Compares only the first `most` elements.
-    pub fn search(
-        &self,
-        from: End,
-        bytes: &[u8],
-        most: usize,
-        mut found: impl FnMut(usize) -> bool,
-    ) {
-        let (wanted, mut distance) = (Wanted::new(bytes), 0);
-        for number in from.order(self.node_count()) {
-            if distance >= most {
-                return;
-            }
-            if let Form::Quick(quick) = &self.0
-                && quick.nodes[number].is_known_to_lack(&wanted)
-            {
-                distance += quick.nodes[number].len();
-                continue;
-            }
-            let node = self.node(number).expect("it is in range");
-            // Matches are often at the very end, where looking at the whole node would only cost time.
-            if let NodeRef::Packed(pack) = node
-                && distance > 0
-                && pack.is_known_to_lack(&wanted)
-            {
-                distance += pack.len();
-                continue;
-            }
-            let mut inside = iter::Inside::whole(node);
-            while distance < most
-                && let Some(element) = inside.take(from)
-            {
-                if element.matches(&wanted) && !found(distance) {
-                    return;
-                }
-                distance += 1;
-            }
-        }
+        });
     }
 
     /// Removes up to `count` elements from an end. [`List::settle`] must be called afterwards.

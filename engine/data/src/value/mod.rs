@@ -3,6 +3,7 @@
 pub mod array;
 pub mod bloom;
 pub mod collection;
+mod compressed;
 mod encoding;
 pub mod hash;
 pub mod json;

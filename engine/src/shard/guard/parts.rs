@@ -217,10 +217,10 @@ impl Guard<'_, List> {
             if count >= chain.end_len(end) {
                 return steps.push(Former::Nodes(chain.for_drop(end, count)));
             }
-            for element in list.iter(end).take(count) {
+            list.visit(end, 0, count, |element| {
                 let stored = steps.store(element);
                 steps.push(Former::Element(end, stored));
-            }
+            });
         }
     }
 

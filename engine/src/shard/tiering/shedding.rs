@@ -85,7 +85,8 @@ impl Tier {
             return false;
         };
         let (bytes, policy) = (value.collection_bytes(), self.policy);
-        let is_large = bytes >= LARGE.max(policy.min_value);
+        let is_large =
+            bytes >= policy.min_value && (bytes >= LARGE || value.may_have_compressed_nodes());
         (is_large || policy.is_always || value.may_have_pieces())
             && !self.keeps_whole(value)
             && match value.middle(self.largest_node()) {

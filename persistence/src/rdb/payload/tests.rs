@@ -56,7 +56,10 @@ fn round_trip(value: &Value, version: Version) -> Value {
 fn content(value: &Value) -> String {
     match value {
         Value::String(string) => format!("{string:?}"),
-        Value::List(list) => format!("{:?}", list.iter(End::Front).map(texts).collect::<Vec<_>>()),
+        Value::List(list) => format!(
+            "{:?}",
+            Vec::from_iter(list.texts().map(|text| texts(text[..].into())))
+        ),
         Value::Hash(hash) => {
             let mut fields = BTreeMap::new();
             hash.for_each_timed(&mut |name, value, expiry| {
@@ -273,6 +276,26 @@ fn value() -> impl Strategy<Value = Value> {
             stream(&steps.collect::<Vec<_>>())
         }),
     ]
+}
+
+/// A text that makes the inner nodes of a long value shrink.
+fn order(number: u64) -> Vec<u8> {
+    let id = u128::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+    let note = "to be sent with the next delivery ".repeat(4);
+    format!(r#"{{"number":{number:06},"id":"{id:032x}","note":"{note}"}}"#).into()
+}
+
+fn assert_compressed_after_a_round_trip(value: &Value) {
+    let copy = round_trip(value, Version::V12);
+    assert!(content(&copy) == content(value));
+    assert!(copy.as_ref().may_have_compressed_nodes());
+    let [before, after] = [value, &copy].map(|value| value.as_ref().collection_bytes());
+    assert!(before.abs_diff(after) < before / 20, "{before} and {after}");
+}
+
+#[test]
+fn a_list_with_compressed_nodes_survives_a_round_trip() {
+    assert_compressed_after_a_round_trip(&list(&Vec::from_iter((0..3000).map(order))));
 }
 
 /// Appends a version and a valid checksum to changed bytes.

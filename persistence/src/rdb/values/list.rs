@@ -15,8 +15,8 @@ const PLAIN: u64 = 1;
 const PACKED: u64 = 2;
 
 pub(super) fn write(list: &List, writer: &mut Writer<'_>) {
-    writer.number(list.nodes().len() as u64);
-    list.nodes().for_each(|node| write_node(node, writer));
+    writer.number(list.node_count() as u64);
+    list.for_each_node(|node| write_node(node, writer));
 }
 
 pub(super) fn write_node(node: NodeRef<'_>, writer: &mut Writer<'_>) {
@@ -60,10 +60,12 @@ pub(super) fn read(
         ValueType::ListQuicklist => (reader.count(1)?, old_node),
         _ => (reader.count(2)?, node),
     };
-    let nodes: Vec<Node> = (0..count)
-        .map(|_| read_node(reader))
-        .collect::<Result<_, _>>()?;
-    Ok(List::from_nodes(nodes.iter().map(Node::as_ref), limit))
+    // Nodes are appended one by one, so that a long list never is in memory without compression.
+    let mut list = List::default();
+    for _ in 0..count {
+        list.append_node(read_node(reader)?.as_ref());
+    }
+    Ok(list.finish(limit))
 }
 
 /// Reads a node of the layout `ListQuicklist2`, and appends it.

@@ -30,6 +30,7 @@ pub fn is_long(entry: Entry<'_>) -> bool {
         collection => {
             collection.elements() > MANY_ELEMENTS
                 || collection.may_have_pieces()
+                || collection.may_have_compressed_nodes()
                 || collection.collection_bytes() > MANY_BYTES
         }
     };

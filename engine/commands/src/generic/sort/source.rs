@@ -31,7 +31,11 @@ pub(super) fn elements(
         ValueRef::List(list) => {
             let (skip, count) = window(list.len());
             let end = if is_reversed { End::Back } else { End::Front };
-            copied(list.iter_from(end, skip).take(count))
+            let mut words = OwnedArgs::new();
+            list.visit(end, skip, count, |element| {
+                element.with_bytes(|bytes| words.push(bytes))
+            });
+            words
         }
         ValueRef::SortedSet(set) => {
             let (skip, count) = window(set.len());

@@ -3,12 +3,13 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::node::{Node, NodeRef};
+use super::node::Node;
 use super::quicklist::Quicklist;
 use super::{End, Form, List};
 use crate::memory::Allocated;
 use crate::packed::element::{Element, Wanted};
 use crate::packed::listpack::Listpack;
+use crate::value::piece::Sheddable;
 
 /// Number of nodes on each side of an insertion that may be merged or receive the element.
 pub(super) const NEIGHBOURS: usize = 3;
@@ -44,20 +45,22 @@ impl Gaps {
             End::Front => 0,
             End::Back => node.count_equal(&wanted) - count,
         };
-        let found = (0_u32..)
-            .zip(node.as_ref().elements())
-            .filter(|(_, other)| other.matches(&wanted));
         let mut runs: Vec<Range<u32>> = Vec::new();
-        for (offset, _) in found.skip(spared).take(count) {
-            match runs.last_mut() {
-                Some(run) if run.end == offset => run.end += 1,
-                _ => runs.push(offset..offset + 1),
+        node.with_contents(|contents| {
+            let found = (0_u32..)
+                .zip(contents.elements())
+                .filter(|(_, other)| other.matches(&wanted));
+            for (offset, _) in found.skip(spared).take(count) {
+                match runs.last_mut() {
+                    Some(run) if run.end == offset => run.end += 1,
+                    _ => runs.push(offset..offset + 1),
+                }
             }
-        }
+        });
         Gaps {
             element: element.clone(),
             runs,
-            is_plain: matches!(node.as_ref(), NodeRef::Plain(_)),
+            is_plain: node.is_plain(),
         }
     }
 
@@ -211,10 +214,11 @@ impl List {
         let end = quick.nodes.len() - excerpt.after;
         let nodes = match excerpt.contents {
             Contents::Copies(nodes) => nodes,
-            Contents::Gaps(gaps) => {
-                let rest = quick.nodes.range(excerpt.before..end);
-                vec![gaps.fill(rest.flat_map(|node| node.as_ref().elements()))]
-            }
+            // The node is gone if it has lost all its elements.
+            Contents::Gaps(gaps) => vec![match quick.nodes.range(excerpt.before..end).next() {
+                Some(rest) => rest.with_contents(|rest| gaps.fill(rest.elements())),
+                None => gaps.fill(std::iter::empty()),
+            }],
         };
         quick.replace_nodes(excerpt.before..end, nodes);
     }

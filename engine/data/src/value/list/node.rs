@@ -1,21 +1,24 @@
 //! A node of a quicklist, and the limits of its size.
 
+use std::rc::Rc;
+
 use super::End;
 use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::memory::Allocated;
 use crate::packed::element::{Element, Wanted};
 use crate::packed::listpack::{Cursor, Listpack, is_ambiguous};
-use crate::table::size_class::block_bytes;
+use crate::table::size_class::{block_bytes, size_class};
+use crate::value::compressed::Compressed;
 use crate::value::piece::{ColdNode, Sheddable};
 
 /// Maximum size of a node in bytes if the configured limit counts elements.
-const SAFE_BYTES: usize = 8192;
+pub(super) const SAFE_BYTES: usize = 8192;
 /// Maximum node sizes in bytes for the settings -1, -2 .. -5.
 const SIZE_CLASSES: [usize; 5] = [4 << 10, 8 << 10, 16 << 10, 32 << 10, 64 << 10];
 /// Maximum size in bytes of a node that grows at its front. A push there moves all bytes of the node, so it is kept
-/// smaller than others.
-const FRONT_BYTES: usize = 2 << 10;
+/// smaller than others, unless it is going to be compressed.
+pub(super) const FRONT_BYTES: usize = 2 << 10;
 /// Size in bytes of a listpack's header and end byte, which are saved once when two nodes are merged.
 const FRAMING: usize = Listpack::EMPTY_BYTES;
 /// Upper bound for the bytes that a packed element takes beyond its text, as Redis estimates it.
@@ -119,8 +122,11 @@ impl<'a> NodeRef<'a> {
 
     /// Iterates over the elements.
     pub fn elements(self) -> impl Iterator<Item = Element<'a>> {
-        let mut inside = super::iter::Inside::whole(self);
-        std::iter::from_fn(move || inside.take(End::Front))
+        let (packed, plain) = match self {
+            NodeRef::Packed(pack) => (Some(pack), None),
+            NodeRef::Plain(bytes) => (None, Some(Element::Bytes(bytes))),
+        };
+        packed.into_iter().flatten().chain(plain)
     }
 
     /// Returns the offset of the first element that equals `wanted`.
@@ -145,6 +151,9 @@ pub(super) struct Node {
 #[derive(Debug, Clone)]
 enum Body {
     Packed(Listpack),
+    /// An inner node that did not shrink. It is not tried again until it has changed.
+    Incompressible(Listpack),
+    Compressed(Compressed),
     Plain(Box<[u8]>),
     Cold(ColdNode),
 }
@@ -159,8 +168,16 @@ impl Sheddable for Node {
         }
     }
 
-    fn contents(&self) -> NodeRef<'_> {
-        self.as_ref()
+    #[inline]
+    fn with_contents<R>(&self, read: impl FnOnce(NodeRef<'_>) -> R) -> R {
+        self.with_expansion(|compressed| Rc::new(compressed.expand()), read)
+    }
+
+    fn compressed(&self) -> Option<&Compressed> {
+        match &self.body {
+            Body::Compressed(compressed) => Some(compressed),
+            _ => None,
+        }
     }
 
     fn elements(&self) -> usize {
@@ -176,7 +193,8 @@ impl Allocated for Node {
     #[inline]
     fn allocated(&self) -> usize {
         match &self.body {
-            Body::Packed(pack) => pack.allocated(),
+            Body::Packed(pack) | Body::Incompressible(pack) => pack.allocated(),
+            Body::Compressed(compressed) => compressed.allocated(),
             Body::Plain(bytes) => block_bytes(bytes.len()),
             Body::Cold(cold) => cold.allocated(),
         }
@@ -219,31 +237,64 @@ impl Node {
         }
     }
 
-    /// Gives a cold node its own copy of its contents. All methods that change a node require that.
+    /// True if the node can change as it is.
     #[inline]
+    pub(super) fn is_hot(&self) -> bool {
+        matches!(self.body, Body::Packed(_) | Body::Plain(_))
+    }
+
+    /// Gives a cold or compressed node its own copy of its contents. All methods that change a node require that.
+    #[cold]
     pub(super) fn make_hot(&mut self) {
-        #[cold]
-        fn copy(cold: &ColdNode) -> Body {
-            match cold.contents() {
+        self.body = match &mut self.body {
+            Body::Packed(_) | Body::Plain(_) => return,
+            Body::Incompressible(pack) => Body::Packed(std::mem::take(pack)),
+            Body::Compressed(compressed) => Body::Packed(compressed.expand()),
+            Body::Cold(cold) => match cold.contents() {
                 NodeRef::Packed(pack) => Body::Packed(pack.clone()),
                 NodeRef::Plain(bytes) => Body::Plain(bytes.into()),
-            }
+            },
+        };
+    }
+
+    /// True if [`Node::compress`] may have an effect.
+    pub(super) fn awaits_compression(&self) -> bool {
+        matches!(self.body, Body::Packed(_))
+    }
+
+    /// Compresses a listpack, unless that saves too little.
+    pub(super) fn compress(&mut self) {
+        if let Body::Packed(pack) = &mut self.body {
+            self.body = match Compressed::of_list(pack) {
+                Some(compressed) => Body::Compressed(compressed),
+                None => Body::Incompressible(std::mem::take(pack)),
+            };
         }
-        if let Body::Cold(cold) = &self.body {
-            self.body = copy(cold);
+    }
+
+    /// Memory in bytes without compression, or None for a cold node. It reads none of the contents.
+    #[inline]
+    pub(super) fn uncompressed_memory(&self) -> Option<usize> {
+        match &self.body {
+            Body::Compressed(compressed) => Some(size_class(compressed.size())),
+            Body::Cold(_) => None,
+            _ => Some(self.allocated()),
         }
     }
 
     /// True if a search can pass this node without its contents.
     pub(super) fn is_known_to_lack(&self, wanted: &Wanted<'_>) -> bool {
-        self.cold()
-            .is_some_and(|cold| cold.is_known_to_lack(wanted.bytes()))
+        match &self.body {
+            Body::Compressed(compressed) => compressed.is_known_to_lack(wanted),
+            Body::Cold(cold) => cold.is_known_to_lack(wanted.bytes()),
+            _ => false,
+        }
     }
 
     pub(super) fn into_listpack(self) -> Result<Listpack, Node> {
         match self.body {
             Body::Packed(pack) => Ok(pack),
-            Body::Plain(_) | Body::Cold(_) => Err(self),
+            _ => Err(self),
         }
     }
 
@@ -252,13 +303,34 @@ impl Node {
         self.count as usize
     }
 
+    /// True if the node is one element that is too long for a listpack.
+    pub(super) fn is_plain(&self) -> bool {
+        self.compressed().is_none()
+            && self.with_contents(|contents| matches!(contents, NodeRef::Plain(_)))
+    }
+
+    /// Like [`Sheddable::with_contents`], for a reader of some elements. A change or the next command may need the node again.
     #[inline]
-    pub(super) fn as_ref(&self) -> NodeRef<'_> {
-        match &self.body {
-            Body::Packed(pack) => NodeRef::Packed(pack),
+    pub(super) fn read<R>(&self, read: impl FnOnce(NodeRef<'_>) -> R) -> R {
+        self.with_expansion(Compressed::read, read)
+    }
+
+    #[inline]
+    fn with_expansion<R>(
+        &self,
+        expand: impl FnOnce(&Compressed) -> Rc<Listpack>,
+        read: impl FnOnce(NodeRef<'_>) -> R,
+    ) -> R {
+        let expansion;
+        read(match &self.body {
+            Body::Packed(pack) | Body::Incompressible(pack) => NodeRef::Packed(pack),
+            Body::Compressed(compressed) => {
+                expansion = expand(compressed);
+                NodeRef::Packed(&expansion)
+            }
             Body::Plain(bytes) => NodeRef::Plain(bytes),
             Body::Cold(cold) => cold.contents(),
-        }
+        })
     }
 
     /// Returns access for adding `element`, if the node is a listpack and stays within `limit`.
@@ -311,10 +383,10 @@ impl Node {
 
     /// Returns the offset of the first element that equals `wanted`.
     pub(super) fn find(&self, wanted: &Wanted<'_>) -> Option<usize> {
-        match self.is_known_to_lack(wanted) {
-            true => None,
-            false => self.as_ref().find(wanted),
+        if self.is_known_to_lack(wanted) {
+            return None;
         }
+        self.read(|contents| contents.find(wanted))
     }
 
     /// Number of elements that equal `wanted`.
@@ -322,17 +394,17 @@ impl Node {
         if self.is_known_to_lack(wanted) {
             return 0;
         }
-        match self.as_ref() {
+        self.read(|contents| match contents {
             NodeRef::Packed(pack) => pack.iter().filter(|one| one.matches(wanted)).count(),
             NodeRef::Plain(bytes) => usize::from(Element::Bytes(bytes).matches(wanted)),
-        }
+        })
     }
 
     pub(super) fn remove_equal(&mut self, from: End, wanted: &Wanted<'_>, max: usize) -> usize {
         let removed = match &mut self.body {
             Body::Packed(pack) => remove_equal(pack, from, wanted, max),
             Body::Plain(bytes) => usize::from(max > 0 && Element::Bytes(bytes).matches(wanted)),
-            Body::Cold(_) => unreachable!("a node is made hot before it changes"),
+            _ => unreachable!("a node is made hot before it changes"),
         };
         self.count -= removed as u32;
         removed
@@ -352,10 +424,10 @@ impl Node {
 
     /// True if this node and the next one can be merged within `limit`.
     pub(super) fn goes_with(&self, next: &Node, limit: NodeLimit) -> bool {
-        let (NodeRef::Packed(own), NodeRef::Packed(other)) = (self.as_ref(), next.as_ref()) else {
+        if self.is_plain() || next.is_plain() {
             return false;
-        };
-        let bytes = own.bytes().len() + other.bytes().len() - FRAMING;
+        }
+        let bytes = self.size() + next.size() - FRAMING;
         !limit.is_exceeded(bytes, (self.count + next.count) as usize)
     }
 
@@ -370,8 +442,10 @@ impl Node {
 
     /// Moves the bytes; see [`crate::defrag`]. A plain node is large, and has pages of its own.
     pub(super) fn defrag(&mut self, mover: &mut Mover<'_>) {
-        if let Body::Packed(pack) = &mut self.body {
-            pack.defrag(mover);
+        match &mut self.body {
+            Body::Packed(pack) | Body::Incompressible(pack) => _ = pack.defrag(mover),
+            Body::Compressed(compressed) => compressed.defrag(mover),
+            Body::Plain(_) | Body::Cold(_) => {}
         }
     }
 }

@@ -9,6 +9,8 @@
 //! Invariant: while a point-in-time read is active, every node with a number other than 0 is unchanged, and these
 //! numbers increase along the ring.
 
+mod inner;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Deref, Range};
 
@@ -17,6 +19,7 @@ use crate::defrag::Mover;
 use crate::memory::{Allocated, Changing};
 use crate::table::past::PastReads;
 use crate::value::piece::{ColdNode, Sheddable, Shedder, WINDOW};
+use inner::Compression;
 
 /// Nodes of a quicklist. It dereferences to the ring buffer for reading.
 #[derive(Debug, Default)]
@@ -27,6 +30,7 @@ pub(super) struct Nodes {
     past: Option<Box<Past>>,
     /// True if a node is or was cold.
     pub(super) may_have_pieces: bool,
+    compression: Compression,
 }
 
 /// State of a point-in-time read.
@@ -110,9 +114,10 @@ impl Nodes {
         if let Some(past) = &mut self.past {
             past.note(node);
         }
-        let mut node = Changing::new(node, &mut self.bytes);
-        node.make_hot();
-        node
+        if !node.is_hot() {
+            self.open(at);
+        }
+        Changing::new(&mut self.ring[at], &mut self.bytes)
     }
 
     /// Inserts a node before index `at`. The capacity grows by a quarter: doubling it would need noticeably more memory
@@ -124,13 +129,20 @@ impl Nodes {
         self.bytes += node.allocated();
         self.may_have_pieces |= node.cold().is_some();
         self.ring.insert(at, node);
+        self.after_insertion(at);
     }
 
     /// Removes the node at index `at` and returns it.
     pub(super) fn take(&mut self, at: usize) -> Node {
         self.change(at);
         self.bytes -= self.ring[at].allocated();
+        self.compression.note_removal(at..at + 1);
         self.ring.remove(at).expect("it was just changed")
+    }
+
+    /// Returns the nodes as they are, for another list.
+    pub(super) fn into_ring(self) -> VecDeque<Node> {
+        self.ring
     }
 
     /// Removes and frees a range of nodes.
@@ -140,6 +152,7 @@ impl Nodes {
             .range(some.clone())
             .map(Node::allocated)
             .sum::<usize>();
+        self.compression.note_removal(some.clone());
         let gone = self.ring.drain(some);
         match &mut self.past {
             Some(past) => gone.for_each(|node| past.take(node)),
@@ -150,6 +163,8 @@ impl Nodes {
 
     /// Removes the nodes of a range that have become empty.
     pub(super) fn remove_empty(&mut self, among: Range<usize>) {
+        // The index of the open node would not follow the swaps.
+        self.close();
         let mut end = among.start;
         for at in among.clone() {
             if self.ring[at].len() > 0 {
@@ -157,6 +172,7 @@ impl Nodes {
                 end += 1;
             }
         }
+        self.compression.note_removal(end..among.end);
         self.bytes -= self
             .ring
             .drain(end..among.end)
@@ -188,10 +204,10 @@ impl Nodes {
             return false;
         };
         if let Some(node) = past.take_next() {
-            reader(node.as_ref());
+            node.with_contents(reader);
         } else {
             past.found = past.find(&self.ring);
-            reader(self.ring[past.found].as_ref());
+            self.ring[past.found].with_contents(reader);
         }
         past.next += 1;
         let has_more = past.next <= past.last;
@@ -302,6 +318,7 @@ impl Clone for Nodes {
             ring,
             past: None,
             may_have_pieces: self.may_have_pieces,
+            compression: self.compression,
         }
     }
 }

@@ -58,14 +58,14 @@ impl List {
     /// The disk did not return one.
     pub fn inspect_nodes(&self, mut visit: impl FnMut(NodeRef<'_>)) -> io::Result<()> {
         let Some(nodes) = self.ring() else {
-            self.nodes().for_each(visit);
+            self.for_each_node(visit);
             return Ok(());
         };
         let mut preview = Preview::default();
         for node in nodes.iter() {
             match preview.read(node.absent())? {
                 Some(loaded) => visit(loaded.contents()),
-                None => visit(node.as_ref()),
+                None => node.with_contents(&mut visit),
             }
         }
         Ok(())

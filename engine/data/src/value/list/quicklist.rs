@@ -13,6 +13,7 @@ use crate::limits::Limits;
 use crate::memory::Allocated;
 use crate::packed::element::Wanted;
 use crate::packed::listpack::Listpack;
+use crate::value::piece::Sheddable;
 
 /// Sequence of nodes.
 #[derive(Debug, Clone, Default)]
@@ -22,6 +23,13 @@ pub(super) struct Quicklist {
 }
 
 impl Quicklist {
+    /// Creates a quicklist with the elements of a listpack.
+    pub(super) fn of(pack: Listpack) -> Quicklist {
+        let mut quick = Quicklist::default();
+        quick.push_pack(pack);
+        quick
+    }
+
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -48,7 +56,7 @@ impl Quicklist {
     }
 
     /// Appends a listpack as a node, unless it is empty.
-    pub(super) fn push_pack(&mut self, pack: Listpack) {
+    fn push_pack(&mut self, pack: Listpack) {
         if !pack.is_empty() {
             let node = Node::packed(pack);
             self.len += node.len();
@@ -65,10 +73,11 @@ impl Quicklist {
         if self.nodes.len() > 1 {
             return Err(self);
         }
-        match self.nodes.front().map(Node::as_ref) {
-            None => return Ok(Listpack::new()),
-            Some(NodeRef::Packed(pack)) if admits(pack) => {}
-            Some(_) => return Err(self),
+        let Some(node) = self.nodes.front() else {
+            return Ok(Listpack::new());
+        };
+        if !node.with_contents(|node| matches!(node, NodeRef::Packed(pack) if admits(pack))) {
+            return Err(self);
         }
         let node = self.nodes.take(0);
         node.into_listpack().map_err(|node| {
@@ -80,6 +89,8 @@ impl Quicklist {
     #[inline]
     pub(super) fn push(&mut self, end: End, element: &[u8], limit: NodeLimit) {
         let (place, own_limit) = match end {
+            // Larger nodes compress better.
+            End::Front if self.nodes.compresses() => (0, limit),
             End::Front => (0, limit.in_front()),
             End::Back => (self.nodes.len(), limit),
         };
@@ -91,14 +102,18 @@ impl Quicklist {
     }
 
     /// Moves all nodes of `other` to an end, in their order.
-    pub(super) fn attach(&mut self, end: End, mut other: Quicklist) {
+    pub(super) fn attach(&mut self, end: End, other: Quicklist) {
         self.len += other.len;
-        for last in (0..other.nodes.len()).rev() {
-            match end {
-                End::Front => self.nodes.insert(0, other.nodes.take(last)),
-                End::Back => self.nodes.insert(self.nodes.len(), other.nodes.take(0)),
-            }
+        let mut nodes = other.nodes.into_ring();
+        while let Some((at, mut node)) = match end {
+            End::Front => nodes.pop_back().map(|node| (0, node)),
+            End::Back => nodes.pop_front().map(|node| (self.nodes.len(), node)),
+        } {
+            // A point-in-time read of this list must not take it for one of its own nodes.
+            node.number = 0;
+            self.nodes.insert(at, node);
         }
+        self.nodes.settle();
     }
 
     /// Adds an element to the packed node at an end, whatever its size.

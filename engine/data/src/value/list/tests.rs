@@ -1,3 +1,5 @@
+mod long;
+
 use super::*;
 use crate::limits::Limits;
 use proptest::prelude::*;
@@ -17,7 +19,9 @@ fn push(list: &mut List, end: End, element: &[u8], limit: NodeLimit) {
 }
 
 fn texts(list: &List, from: End) -> Vec<Vec<u8>> {
-    list.iter(from).map(|element| element.to_vec()).collect()
+    let mut texts = Vec::new();
+    list.visit(from, 0, usize::MAX, |element| texts.push(element.to_vec()));
+    texts
 }
 
 #[test]
@@ -53,7 +57,7 @@ fn a_negative_limit_counts_bytes() {
         ("quicklist", 2)
     );
     push(&mut list, End::Back, &[b'y'; 5000], limit);
-    assert!(matches!(list.node(2), Some(NodeRef::Plain(_))));
+    assert!(list.ring().is_some_and(|nodes| nodes[2].is_plain()));
     list.drop_some(End::Back, 3);
     list.settle(limit);
     assert_eq!(
@@ -76,16 +80,21 @@ fn an_insertion_into_the_middle_splits_a_full_node() {
     assert!(list.insert(Side::After, b"2", b"x", limit));
     assert!(list.insert(Side::Before, b"5", b"y", limit));
     assert!(!list.insert(Side::Before, b"9", b"z", limit));
-    let sizes: Vec<usize> = list.nodes().map(|node| node_len(&node)).collect();
-    assert_eq!(sizes, [3, 3, 4]);
+    assert_eq!(node_lens(&list), [3, 3, 4]);
     assert_eq!(texts(&list, End::Front).concat(), b"12x34y5678");
 }
 
-fn node_len(node: &NodeRef<'_>) -> usize {
-    match node {
-        NodeRef::Packed(pack) => pack.len(),
-        NodeRef::Plain(_) => 1,
-    }
+fn node_lens(list: &List) -> Vec<usize> {
+    let mut lens = Vec::new();
+    list.for_each_node(|node| lens.push(node.elements().count()));
+    lens
+}
+
+/// A copy that is built as a snapshot is loaded.
+fn rebuilt(list: &List, limit: NodeLimit) -> List {
+    let mut copy = List::default();
+    list.for_each_node(|node| copy.append_node(node));
+    copy.finish(limit)
 }
 
 #[test]
@@ -216,7 +225,7 @@ fn take(list: &mut List, model: &mut VecDeque<Vec<u8>>, limit: &mut NodeLimit, s
             );
         }
         Step::Limit(size, threshold) => *limit = self::limit(size, threshold),
-        Step::Rebuild => *list = List::from_nodes(list.clone().nodes(), *limit),
+        Step::Rebuild => *list = rebuilt(&list.clone(), *limit),
     }
     list.settle(*limit);
 }
@@ -234,14 +243,14 @@ proptest! {
             prop_assert_eq!(back, Vec::from(model.clone()));
             if let Form::Quick(quick) = &list.0 {
                 prop_assert!(!quick.nodes.is_empty() || model.is_empty());
-                prop_assert!(list.nodes().all(|node| node_len(&node) > 0));
+                prop_assert!(!node_lens(&list).contains(&0));
             }
         }
         for index in 0..model.len() + 2 {
-            let text = |element: Option<Element<'_>>| element.map(|element| element.to_vec());
-            prop_assert_eq!(text(list.get(index)), model.get(index).cloned());
+            let text = |from| list.get(from, index, |element| element.to_vec());
+            prop_assert_eq!(text(End::Front), model.get(index).cloned());
             let mirrored = model.len().checked_sub(index + 1).map(|at| model[at].clone());
-            prop_assert_eq!(text(list.iter_from(End::Back, index).next()), mirrored);
+            prop_assert_eq!(text(End::Back), mirrored);
         }
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::{ColdNode, Contents, Kind, Piece, Stored};
 use crate::memory::Allocated;
+use crate::value::compressed::Compressed;
 use crate::value::list::NodeRef;
 use crate::value::stream::id::StreamId;
 
@@ -17,9 +18,23 @@ pub(in crate::value) const STEP: usize = 2 * PIECE;
 /// A node of a list or stream.
 pub(in crate::value) trait Sheddable: Allocated + Sized {
     fn cold(&self) -> Option<&ColdNode>;
-    fn contents(&self) -> NodeRef<'_>;
+    /// Calls `read` with the contents, for which a compressed node is expanded.
+    fn with_contents<R>(&self, read: impl FnOnce(NodeRef<'_>) -> R) -> R;
     fn elements(&self) -> usize;
     fn set_cold(&mut self, cold: ColdNode);
+
+    /// The contents, if they are compressed.
+    fn compressed(&self) -> Option<&Compressed> {
+        None
+    }
+
+    /// Bytes of the contents when they are not compressed.
+    fn size(&self) -> usize {
+        match self.compressed() {
+            Some(compressed) => compressed.size(),
+            None => self.with_contents(|contents| contents.bytes().len()),
+        }
+    }
 
     /// The node, if its contents are not in memory.
     fn absent(&self) -> Option<&ColdNode> {
@@ -54,7 +69,7 @@ impl Middle {
             if number == WINDOW || node.cold().is_some() {
                 return Middle::Long;
             }
-            if node.contents().bytes().len() <= largest {
+            if node.size() <= largest {
                 movable += node.allocated();
             }
         }
@@ -158,10 +173,13 @@ impl Shedder<'_> {
     fn write<N: Sheddable>(&mut self, nodes: &mut [&mut N], written: &mut usize) -> usize {
         let (mut bytes, mut count) = (Vec::new(), 0);
         for node in nodes.iter().take(self.most_nodes) {
-            if bytes.len() >= PIECE || node.contents().bytes().len() > self.largest {
+            if bytes.len() >= PIECE || node.size() > self.largest {
                 break;
             }
-            Contents::encode(node.contents(), &mut bytes);
+            let before = bytes.len();
+            node.with_contents(|contents| Contents::encode(contents, &mut bytes));
+            let compressed = node.compressed();
+            self.freed += compressed.map_or(bytes.len() - before, Compressed::allocated);
             count += 1;
         }
         if count > 0 {
@@ -175,7 +193,6 @@ impl Shedder<'_> {
                 });
             }
         }
-        self.freed += bytes.len();
         *written += bytes.len();
         count
     }

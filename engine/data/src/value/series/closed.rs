@@ -124,11 +124,11 @@ impl Sheddable for Arc<Closed> {
         }
     }
 
-    fn contents(&self) -> NodeRef<'_> {
-        match &self.data {
+    fn with_contents<R>(&self, read: impl FnOnce(NodeRef<'_>) -> R) -> R {
+        read(match &self.data {
             Data::Hot(data) => NodeRef::Plain(data),
             Data::Cold(node) => node.contents(),
-        }
+        })
     }
 
     fn elements(&self) -> usize {

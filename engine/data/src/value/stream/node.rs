@@ -56,8 +56,8 @@ impl Sheddable for Node {
         }
     }
 
-    fn contents(&self) -> NodeRef<'_> {
-        NodeRef::Packed(self.pack())
+    fn with_contents<R>(&self, read: impl FnOnce(NodeRef<'_>) -> R) -> R {
+        read(NodeRef::Packed(self.pack()))
     }
 
     fn elements(&self) -> usize {
