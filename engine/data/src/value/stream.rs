@@ -1,7 +1,7 @@
 //! Streams: entries of fields and values, ordered by id, and groups of consumers that read them.
 //!
 //! ```text
-//! nodes    id of the first entry -> listpack of up to about 100 entries, see stream/node.rs
+//! nodes    id of the first entry -> listpack of up to about 100 entries, see stream/node.rs; inner ones are compressed, see stream/inner.rs
 //! groups   by name: last delivered id and pending entries, see stream/group.rs
 //! ```
 //!
@@ -17,6 +17,7 @@ pub mod delivery;
 pub mod group;
 pub mod id;
 pub mod id_map;
+mod inner;
 mod lag;
 mod needed;
 pub mod node;
@@ -41,9 +42,11 @@ use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
 use crate::time::UnixMillis;
 use crate::value::Encoding;
+use crate::value::piece::Sheddable;
 use group::Group;
 use id::StreamId;
 use id_map::IdMap;
+use inner::OpenNodes;
 use node::{Entry, Node};
 use past::KeptPast;
 use producers::Producers;
@@ -68,10 +71,15 @@ pub struct Stream {
     past: KeptPast,
     /// True if a node is or was cold.
     may_have_pieces: bool,
+    /// True if a node is or was compressed.
+    has_compressed: bool,
+    open_nodes: Option<Box<OpenNodes>>,
     /// Greatest first id of a node that has had an ambiguous element; 0-0 if no node has. Streams lose their oldest nodes first,
     /// so one id tells when the last of these nodes is gone.
     ambiguous_until: StreamId,
 }
+
+const _: () = assert!(size_of::<Stream>() <= 192);
 
 /// Requested id of a new entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -176,6 +184,7 @@ impl Stream {
             None => {
                 self.note_node(id);
                 self.nodes.insert(id, Node::new(pairs));
+                self.compress_behind_new_node();
                 id
             }
         };
@@ -210,7 +219,7 @@ impl Stream {
             0 => LARGEST_NODE,
             most => most.min(LARGEST_NODE),
         };
-        let is_full = node.bytes().len() as u64 + bytes >= most_bytes
+        let is_full = node.size() as u64 + bytes >= most_bytes
             || (limits.stream_node_max_entries > 0
                 && (node.living() + node.dead()) as i64 >= limits.stream_node_max_entries);
         if is_full {
@@ -254,6 +263,9 @@ impl Stream {
         if node.living() == 1 {
             self.remove_node(place);
         } else {
+            if node.compressed().is_some() {
+                self.note_opening(first);
+            }
             self.note_node(first);
             self.nodes.at_mut(place).kill(at);
         }
@@ -265,7 +277,9 @@ impl Stream {
         true
     }
 
+    /// Follows the removal of entries at the front.
     fn renew_first_id(&mut self) {
+        self.expand_end(self.nodes.first());
         let first = self.range(StreamId::MIN, StreamId::MAX).next();
         self.first_id = first.map_or(StreamId::MIN, |entry| entry.id);
     }
@@ -359,6 +373,7 @@ impl Collection for Stream {
     fn allocated(&self) -> usize {
         size_class(size_of::<Self>())
             + self.nodes.allocated()
+            + self.open_nodes.as_ref().map_or(0, |_| OpenNodes::BYTES)
             + self.groups.allocated()
             + self.producers().map_or(0, Producers::allocated)
     }

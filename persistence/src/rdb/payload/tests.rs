@@ -91,7 +91,7 @@ fn stream_content(stream: &Stream) -> String {
     let nodes: Vec<_> = stream
         .nodes()
         .iter()
-        .map(|(id, node)| (id, node.bytes().to_vec()))
+        .map(|(id, node)| (id, node.with_pack(|pack| pack.bytes().to_vec())))
         .collect();
     let producers = stream.producers();
     let groups: Vec<_> = stream.groups().map(group_content).collect();
@@ -298,6 +298,19 @@ fn a_list_with_compressed_nodes_survives_a_round_trip() {
     assert_compressed_after_a_round_trip(&list(&Vec::from_iter((0..3000).map(order))));
 }
 
+#[test]
+fn a_stream_with_compressed_nodes_survives_a_round_trip() {
+    let mut stream = Stream::default();
+    for order in (0..1000).map(order) {
+        let pairs = [(b"order".as_slice(), order.as_slice())].into_iter();
+        stream
+            .add(NewId::Auto, NOW, pairs, &limits())
+            .expect("ids are left");
+    }
+    assert!(stream.delete(StreamId::new(NOW.0 as u64, 500)));
+    assert_compressed_after_a_round_trip(&Value::Stream(Box::new(stream)));
+}
+
 /// Appends a version and a valid checksum to changed bytes.
 fn sealed(value: &[u8], version: u16) -> Vec<u8> {
     let mut payload = [value, &version.to_le_bytes()].concat();
@@ -449,8 +462,10 @@ fn a_stream_of_the_first_layout_gets_its_counters() {
     let mut body = vec![15, 1, 16];
     body.extend_from_slice(&first.ms.to_be_bytes());
     body.extend_from_slice(&first.seq.to_be_bytes());
-    body.push(node.bytes().len() as u8);
-    body.extend_from_slice(node.bytes());
+    node.with_pack(|pack| {
+        body.push(pack.bytes().len() as u8);
+        body.extend_from_slice(pack.bytes());
+    });
     body.push(2);
     body.push(0x81);
     body.extend_from_slice(&old.last_id().ms.to_be_bytes());

@@ -72,7 +72,7 @@ pub(super) fn write_part(part: Part<'_>, tail: &mut Tail, writer: &mut Writer<'_
         Part::Node(first, node) => {
             writer.number(RAW_ID as u64);
             writer.raw(&raw_id(first));
-            writer.listpack(node.pack());
+            node.with_pack(|pack| writer.listpack(pack));
         }
         Part::Summary(summary) => {
             writer.number(summary.entries);

@@ -59,6 +59,11 @@ impl Compressed {
         Compressed::new(pack, &filter::of(pack), &frames)
     }
 
+    /// Compresses a node of a stream. Returns None if that saves too little.
+    pub(super) fn of_stream(pack: &Listpack) -> Option<Compressed> {
+        Compressed::new(pack, &[], &frames_of(pack)?)
+    }
+
     fn new(pack: &Listpack, filter: &[u8], frames: &[u8]) -> Option<Compressed> {
         let size = pack.bytes().len();
         let (main, last) = frames.split_at(size_class_within(frames.len()));
@@ -143,6 +148,7 @@ impl ValueRef<'_> {
     pub fn may_have_compressed_nodes(&self) -> bool {
         match self {
             ValueRef::List(list) => list.may_have_compressed_nodes(),
+            ValueRef::Stream(stream) => stream.may_have_compressed_nodes(),
             _ => false,
         }
     }

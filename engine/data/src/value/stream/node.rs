@@ -16,13 +16,21 @@
 //! - In a stream, `count` is at least 1: a node is removed with its last living entry.
 //! - The ids of living entries ascend. A dead one may have a higher id than later entries, as Redis 7.0 lets XSETID go below it.
 
+mod walk;
+
+use std::fmt;
+use std::ops::Deref;
+use std::rc::Rc;
+
 use super::id::StreamId;
 use crate::defrag::Mover;
 use crate::memory::Allocated;
-use crate::packed::element::Element;
-use crate::packed::listpack::{Cursor, Iter, Listpack};
+use crate::packed::listpack::{Cursor, Listpack};
+use crate::value::compressed::Compressed;
 use crate::value::list::NodeRef;
 use crate::value::piece::{ColdNode, Sheddable};
+use walk::Master;
+pub use walk::{Entry, Walk, WalkBack};
 
 /// Flag of a dead entry.
 const DELETED: i64 = 1;
@@ -30,16 +38,46 @@ const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 2;
 
 /// Node of a stream.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Node(Body);
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 enum Body {
     Hot(Listpack),
+    Compressed { contents: Compressed, living: u16 },
     Cold(ColdNode),
 }
 
 const _: () = assert!(size_of::<Node>() <= 24);
+
+/// The listpack of a node, for as long as a reader needs it.
+#[derive(Clone)]
+enum Pack<'a> {
+    Borrowed(&'a Listpack),
+    Expanded(Rc<Listpack>),
+}
+
+impl Deref for Pack<'_> {
+    type Target = Listpack;
+
+    #[inline]
+    fn deref(&self) -> &Listpack {
+        match self {
+            Pack::Borrowed(pack) => pack,
+            Pack::Expanded(pack) => pack,
+        }
+    }
+}
+
+/// Shows the same for a node whether it is compressed or not.
+impl fmt::Debug for Node {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.cold() {
+            Some(cold) => cold.fmt(formatter),
+            None => self.pack().fmt(formatter),
+        }
+    }
+}
 
 impl From<ColdNode> for Node {
     fn from(cold: ColdNode) -> Node {
@@ -52,12 +90,21 @@ impl Sheddable for Node {
     fn cold(&self) -> Option<&ColdNode> {
         match &self.0 {
             Body::Cold(cold) => Some(cold),
-            Body::Hot(_) => None,
+            Body::Hot(_) | Body::Compressed { .. } => None,
         }
     }
 
+    #[inline]
+    fn compressed(&self) -> Option<&Compressed> {
+        match &self.0 {
+            Body::Compressed { contents, .. } => Some(contents),
+            Body::Hot(_) | Body::Cold(_) => None,
+        }
+    }
+
+    #[inline]
     fn with_contents<R>(&self, read: impl FnOnce(NodeRef<'_>) -> R) -> R {
-        read(NodeRef::Packed(self.pack()))
+        self.with_pack(|pack| read(NodeRef::Packed(pack)))
     }
 
     fn elements(&self) -> usize {
@@ -77,58 +124,12 @@ fn pack_of(cold: &ColdNode) -> &Listpack {
     }
 }
 
-/// Entry borrowed from its node.
-#[derive(Clone)]
-pub struct Entry<'a> {
-    /// Id of the entry.
-    pub id: StreamId,
-    flags: i64,
-    flags_at: Cursor,
-    fields: usize,
-    /// Fields of the master entry, if this entry shares them.
-    names: Option<Iter<'a>>,
-    body: Iter<'a>,
-}
-
-impl<'a> Entry<'a> {
-    /// Number of pairs of field and value.
-    #[inline]
-    pub fn len(&self) -> usize {
-        self.fields
-    }
-
-    /// True if there are no pairs. Clients cannot create such an entry.
-    pub fn is_empty(&self) -> bool {
-        self.fields == 0
-    }
-
-    /// True if the entry is dead.
-    #[inline]
-    pub fn is_deleted(&self) -> bool {
-        self.flags & DELETED != 0
-    }
-
-    /// Calls `visit` with every field and value in their order.
-    #[inline]
-    pub fn each(&self, mut visit: impl FnMut(Element<'a>)) {
-        let mut body = self.body.clone();
-        match self.names.clone() {
-            Some(names) => {
-                for (field, value) in names.zip(body).take(self.fields) {
-                    visit(field);
-                    visit(value);
-                }
-            }
-            None => body.by_ref().take(self.fields * 2).for_each(visit),
-        }
-    }
-}
-
 impl Allocated for Node {
     #[inline]
     fn allocated(&self) -> usize {
         match &self.0 {
             Body::Hot(pack) => pack.allocated(),
+            Body::Compressed { contents, .. } => contents.allocated(),
             Body::Cold(cold) => cold.allocated(),
         }
     }
@@ -153,55 +154,76 @@ impl Node {
     /// Validates a node from a snapshot. All of its entries may be dead. Returns None if the elements do not have the
     /// layout of a node.
     pub fn from_listpack(pack: Listpack) -> Option<Node> {
-        let node = Node(Body::Hot(pack));
         let (mut living, mut dead) = (0, 0);
-        let mut walk = node.try_walk(StreamId::MIN)?;
-        while walk.rest.cursor().is_some() {
-            let entry = walk.next()?;
-            if entry.is_deleted() {
+        let (master, mut rest) = Master::of(&pack, StreamId::MIN)?;
+        while rest.cursor().is_some() {
+            let head = master
+                .next_head(&mut rest)
+                .filter(|head| head.is_counted_right())?;
+            if head.is_deleted() {
                 dead += 1;
             } else {
                 living += 1;
             }
-            let fields = entry.fields as i64;
-            let elements = match entry.names {
-                Some(_) => 3 + fields,
-                None => 4 + 2 * fields,
-            };
-            (walk.lp_count == elements).then_some(())?;
         }
+        let node = Node(Body::Hot(pack));
         (node.living() == living && node.dead() == dead).then_some(node)
     }
 
-    /// The listpack. Invariant: a cold node is loaded.
+    /// The listpack for a reader of some entries. Invariant: a cold node is loaded.
     #[inline]
-    pub fn pack(&self) -> &Listpack {
+    fn pack(&self) -> Pack<'_> {
         match &self.0 {
-            Body::Hot(pack) => pack,
-            Body::Cold(cold) => pack_of(cold),
+            Body::Hot(pack) => Pack::Borrowed(pack),
+            Body::Compressed { contents, .. } => Pack::Expanded(contents.read()),
+            Body::Cold(cold) => Pack::Borrowed(pack_of(cold)),
         }
     }
 
-    /// Gives a cold node its own copy of its contents.
+    /// Calls `read` with the listpack in Redis's layout, in a pass over many nodes. Invariant: a cold node is loaded.
     #[inline]
+    pub fn with_pack<R>(&self, read: impl FnOnce(&Listpack) -> R) -> R {
+        match self.compressed() {
+            Some(compressed) => read(&compressed.expand()),
+            None => read(&self.pack()),
+        }
+    }
+
+    /// Gives a cold or compressed node its own copy of its contents.
+    #[cold]
     pub(super) fn make_hot(&mut self) {
-        if let Body::Cold(cold) = &self.0 {
-            self.0 = Body::Hot(pack_of(cold).clone());
+        self.0 = Body::Hot(match &self.0 {
+            Body::Hot(_) => return,
+            Body::Compressed { contents, .. } => contents.expand(),
+            Body::Cold(cold) => pack_of(cold).clone(),
+        });
+    }
+
+    /// True if the node is neither cold nor compressed.
+    #[inline]
+    pub(super) fn is_hot(&self) -> bool {
+        matches!(self.0, Body::Hot(_))
+    }
+
+    /// Compresses a hot node, unless that saves too little.
+    pub(super) fn compress(&mut self) {
+        if let Body::Hot(pack) = &self.0
+            && let Ok(living) = u16::try_from(self.living())
+            && let Some(contents) = Compressed::of_stream(pack)
+        {
+            self.0 = Body::Compressed { contents, living };
         }
     }
 
     #[inline]
     fn pack_mut(&mut self) -> &mut Listpack {
-        self.make_hot();
+        if !self.is_hot() {
+            self.make_hot();
+        }
         match &mut self.0 {
             Body::Hot(pack) => pack,
-            Body::Cold(_) => unreachable!("it was just made hot"),
+            _ => unreachable!("it was just made hot"),
         }
-    }
-
-    /// Returns the bytes in Redis's layout.
-    pub fn bytes(&self) -> &[u8] {
-        self.pack().bytes()
     }
 
     /// Frees unused capacity. Called when no more entries will be appended.
@@ -214,6 +236,7 @@ impl Node {
     pub fn living(&self) -> usize {
         match &self.0 {
             Body::Hot(_) => self.number(0),
+            Body::Compressed { living, .. } => usize::from(*living),
             Body::Cold(cold) => cold.elements(),
         }
     }
@@ -226,19 +249,22 @@ impl Node {
 
     #[inline]
     fn number(&self, index: usize) -> usize {
-        let element = self.pack().iter().nth(index);
+        let pack = self.pack();
+        let element = pack.iter().nth(index);
         element.and_then(|element| element.as_int()).unwrap_or(0) as usize
     }
 
     fn set_living(&mut self, living: usize) {
-        if let Some(at) = self.pack().first() {
-            self.pack_mut().replace(at, living as i64);
+        let pack = self.pack_mut();
+        if let Some(at) = pack.first() {
+            pack.replace(at, living as i64);
         }
     }
 
     fn set_dead(&mut self, dead: usize) {
-        if let Some(at) = self.pack().seek(1) {
-            self.pack_mut().replace(at, dead as i64);
+        let pack = self.pack_mut();
+        if let Some(at) = pack.seek(1) {
+            pack.replace(at, dead as i64);
         }
     }
 
@@ -254,7 +280,8 @@ impl Node {
     }
 
     fn has_fields<'a>(&self, mut fields: impl ExactSizeIterator<Item = &'a [u8]>) -> bool {
-        let mut master = self.pack().iter().skip(2);
+        let pack = self.pack();
+        let mut master = pack.iter().skip(2);
         let count = master.next().and_then(|count| count.as_int());
         count == Some(fields.len() as i64)
             && fields.all(|field| master.next().is_some_and(|own| own.is(field)))
@@ -289,8 +316,12 @@ impl Node {
     /// Removes all entries but the first `entries`. Invariant: the removed ones are living, and a living one stays.
     pub(super) fn truncate(&mut self, entries: usize) {
         let removed = self.living() + self.dead() - entries;
-        let first_removed = self.walk_back(StreamId::MIN).take(removed).last();
-        if let Some(at) = first_removed.map(|entry| entry.flags_at) {
+        let first_removed = self
+            .walk_back(StreamId::MIN)
+            .take(removed)
+            .last()
+            .map(|entry| entry.flags_at());
+        if let Some(at) = first_removed {
             self.pack_mut().remove_range(at, usize::MAX);
             self.set_living(self.living() - removed);
         }
@@ -309,32 +340,26 @@ impl Node {
 
     /// Marks an entry as dead. All flags are encoded in the same size, so cursors stay valid.
     fn mark_dead(&mut self, flags_at: Cursor) {
-        let flags = self.pack().get(flags_at).as_int().unwrap_or(0);
-        self.pack_mut().replace(flags_at, flags | DELETED);
+        let pack = self.pack_mut();
+        let flags = pack.get(flags_at).as_int().unwrap_or(0);
+        pack.replace(flags_at, flags | DELETED);
     }
 
     /// Marks living entries as dead, from the first one until `goes` returns false. Returns their number. If no living
     /// entry is left, the caller must remove the node.
     pub fn kill_front(&mut self, first: StreamId, mut goes: impl FnMut(StreamId) -> bool) -> usize {
-        let (mut killed, mut from) = (0, None);
-        loop {
-            let mut walk = self.walk(first);
-            if let Some(from) = from {
-                walk.rest = self.pack().iter_from(from);
-            }
-            let Some(entry) = walk.find(|entry| !entry.is_deleted()) else {
+        let (master, entries) =
+            Master::of(self.pack_mut(), first).expect("a node has a master entry");
+        let (mut killed, mut next) = (0, entries.cursor());
+        while let Some(from) = next {
+            let mut rest = self.pack_mut().iter_from(from);
+            let living = master.find_head(&mut rest, |head| !head.is_deleted());
+            let Some(head) = living.filter(|head| goes(head.id)) else {
                 break;
             };
-            if !goes(entry.id) {
-                break;
-            }
-            let (at, behind) = (entry.flags_at, walk.rest.cursor());
-            self.mark_dead(at);
+            next = rest.cursor();
+            self.mark_dead(head.flags_at);
             killed += 1;
-            if behind.is_none() {
-                break;
-            }
-            from = behind;
         }
         self.set_dead(self.dead() + killed);
         self.set_living(self.living() - killed);
@@ -343,10 +368,10 @@ impl Node {
 
     /// Returns the cursor of the flags of the living entry `id`.
     pub fn find(&self, first: StreamId, id: StreamId) -> Option<Cursor> {
-        self.walk(first)
-            .find(|entry| entry.id >= id && !entry.is_deleted())
+        let entry = self.walk(first).next_living_from(id);
+        entry
             .filter(|entry| entry.id == id)
-            .map(|entry| entry.flags_at)
+            .map(|entry| entry.flags_at())
     }
 
     /// Id of the last entry, living or dead.
@@ -356,112 +381,20 @@ impl Node {
 
     /// Iterates over all entries, including dead ones.
     pub fn walk(&self, first: StreamId) -> Walk<'_> {
-        self.try_walk(first).expect("a node has a master entry")
-    }
-
-    fn try_walk(&self, first: StreamId) -> Option<Walk<'_>> {
-        let mut rest = self.pack().iter();
-        rest.nth(1)?;
-        let fields = usize::try_from(rest.next()?.as_int()?).ok()?;
-        let names = rest.clone();
-        if fields > 0 {
-            rest.nth(fields - 1)?;
-        }
-        let mark = rest.next()?;
-        (mark == Element::Int(0)).then_some(Walk {
-            first,
-            fields,
-            names,
-            rest,
-            lp_count: 0,
-        })
+        Walk::new(self.pack(), first)
     }
 
     /// Iterates over all entries from the last to the first, including dead ones.
     pub fn walk_back(&self, first: StreamId) -> WalkBack<'_> {
-        WalkBack {
-            pack: self.pack(),
-            forward: self.walk(first),
-            end: self.pack().last(),
-        }
+        WalkBack::new(self.pack(), first)
     }
 
     /// Moves the bytes; see [`crate::defrag`].
     pub(super) fn defrag(&mut self, mover: &mut Mover<'_>) {
-        if let Body::Hot(pack) = &mut self.0 {
-            pack.defrag(mover);
+        match &mut self.0 {
+            Body::Hot(pack) => _ = pack.defrag(mover),
+            Body::Compressed { contents, .. } => contents.defrag(mover),
+            Body::Cold(_) => {}
         }
-    }
-}
-
-/// Iterator over the entries of a node.
-#[derive(Clone)]
-pub struct Walk<'a> {
-    first: StreamId,
-    fields: usize,
-    names: Iter<'a>,
-    rest: Iter<'a>,
-    /// `lp-count` of the entry that was returned last.
-    lp_count: i64,
-}
-
-impl<'a> Iterator for Walk<'a> {
-    type Item = Entry<'a>;
-
-    #[inline]
-    fn next(&mut self) -> Option<Entry<'a>> {
-        let flags_at = self.rest.cursor()?;
-        let flags = self.rest.next()?.as_int()?;
-        let ms = self.rest.next()?.as_int()? as u64;
-        let seq = self.rest.next()?.as_int()? as u64;
-        let same = flags & SAME_FIELDS != 0;
-        let fields = if same {
-            self.fields
-        } else {
-            usize::try_from(self.rest.next()?.as_int()?).ok()?
-        };
-        let body = self.rest.clone();
-        let elements = if same { fields } else { fields.checked_mul(2)? };
-        self.lp_count = self.rest.nth(elements)?.as_int()?;
-        Some(Entry {
-            id: StreamId {
-                ms: self.first.ms.wrapping_add(ms),
-                seq: self.first.seq.wrapping_add(seq),
-            },
-            flags,
-            flags_at,
-            fields,
-            names: same.then(|| self.names.clone()),
-            body,
-        })
-    }
-}
-
-/// Iterator over the entries of a node from the last to the first.
-#[derive(Clone)]
-pub struct WalkBack<'a> {
-    pack: &'a Listpack,
-    forward: Walk<'a>,
-    /// Cursor of the `lp-count` of the next entry, or of the end of the master entry.
-    end: Option<Cursor>,
-}
-
-impl<'a> Iterator for WalkBack<'a> {
-    type Item = Entry<'a>;
-
-    fn next(&mut self) -> Option<Entry<'a>> {
-        let end = self.end?;
-        let elements = self.pack.get(end).as_int()?;
-        if elements == 0 {
-            self.end = None;
-            return None;
-        }
-        let mut start = end;
-        for _ in 0..elements {
-            start = self.pack.prev(start)?;
-        }
-        self.end = self.pack.prev(start);
-        self.forward.rest = self.pack.iter_from(start);
-        self.forward.next()
     }
 }

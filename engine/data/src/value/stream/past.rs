@@ -220,6 +220,7 @@ impl Stream {
     /// Removes the node at `place`. An active point-in-time read takes it over if necessary.
     pub(super) fn remove_node(&mut self, place: PairIndex) {
         let (first, node) = self.nodes.remove_at(place);
+        self.expand_end(self.nodes.last());
         if let Some(past) = &mut self.past.0 {
             past.nodes.note(first, || Some(node.unloaded()));
             past.nodes.forget_if_added(&first);

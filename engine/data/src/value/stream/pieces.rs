@@ -14,7 +14,7 @@ use super::trim::Keep;
 use crate::value::piece::{Middle, Preview, Sheddable, Shedder, WINDOW, Wants};
 
 fn may_leave(first: StreamId, node: &Node, next: StreamId) -> bool {
-    node.cold().is_some() || node.last_id(first) < next
+    !node.is_hot() || node.last_id(first) < next
 }
 
 impl Stream {

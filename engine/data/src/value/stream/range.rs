@@ -71,17 +71,12 @@ impl<'a> Iterator for Forward<'a> {
     fn next(&mut self) -> Option<Entry<'a>> {
         loop {
             let (place, walk) = self.node.as_mut()?;
-            for entry in walk {
-                if entry.is_deleted() {
-                    continue;
-                }
-                if entry.id > self.end {
-                    self.node = None;
-                    return None;
-                }
-                if entry.id >= self.start {
+            if let Some(entry) = walk.next_living_from(self.start) {
+                if entry.id <= self.end {
                     return Some(entry);
                 }
+                self.node = None;
+                return None;
             }
             let next = self.stream.nodes.next(*place);
             // A node beyond the range may be cold.

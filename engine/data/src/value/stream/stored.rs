@@ -5,6 +5,7 @@ use super::consumer::{Consumer, ConsumerNumber};
 use super::group::Group;
 use super::id::StreamId;
 use super::node::Node;
+use crate::packed::listpack::Listpack;
 
 /// Stored properties of a stream that do not follow from its nodes and groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,10 +47,11 @@ impl Stream {
         }
         if let Some(last) = above {
             (self.last_id, self.len) = (last, self.len + node.living() as u64);
-            if node.pack().is_ambiguous() {
+            if node.with_pack(Listpack::is_ambiguous) {
                 self.note_ambiguous_node(first);
             }
             self.nodes.insert(first, node);
+            self.compress_behind_new_node();
         }
         Some(())
     }

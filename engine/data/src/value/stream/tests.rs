@@ -1,5 +1,7 @@
 //! Tests of [`Stream`] and its groups against maps.
 
+mod long;
+
 use super::group::{Deliveries, Group};
 use super::id::StreamId;
 use super::node::{Entry, Node};
@@ -62,7 +64,9 @@ impl Stream {
                 node.walk(first).filter(|entry| !entry.is_deleted()).count(),
                 node.living()
             );
-            let pack = Listpack::from_bytes(node.bytes().to_vec()).expect("a whole listpack");
+            let pack = node
+                .with_pack(|pack| Listpack::from_bytes(pack.bytes().to_vec()))
+                .expect("a whole listpack");
             assert!(Node::from_listpack(pack).is_some(), "a whole node");
             living += node.living() as u64;
         }
@@ -92,7 +96,8 @@ fn a_node_has_the_layout_of_redis() {
     stream.delete(StreamId::new(2, 1));
     let (first, node) = stream.nodes.at(stream.nodes.first().unwrap());
     assert_eq!(first, StreamId::new(1, 1));
-    let elements: Vec<String> = Listpack::from_bytes(node.bytes().to_vec())
+    let elements: Vec<String> = node
+        .with_pack(|pack| Listpack::from_bytes(pack.bytes().to_vec()))
         .unwrap()
         .iter()
         .map(|element| String::from_utf8(element.to_vec()).unwrap())
