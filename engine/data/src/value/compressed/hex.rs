@@ -1,21 +1,19 @@
-//! Takes UUIDs and long runs of hex digits out of a node before it is compressed.
-//!
-//! Their digits are random, so zstd finds no repetitions in them, and codes them together with all other letters at about six bits
-//! each. Here they take four, and the text around them joins into longer repetitions.
+//! The form of a string among the [parts](super::parts) of a listpack. Its UUIDs and long runs of hex digits go into the noise, two
+//! digits in a byte. Only lower-case digits do, so the same bytes come back.
 //!
 //! ```text
-//! text     the node's bytes, with  MARK ESCAPED  for the byte MARK,  MARK UUID  for a UUID,  MARK n  for 2 * n digits
-//! digits   the digits that were taken out, two in a byte
+//! text   the other bytes, with  MARK ESCAPED  for the byte MARK,  MARK UUID  for a UUID,  MARK n  for 2 * n digits | MARK END
 //! ```
-//!
-//! Only lower-case digits are taken out, so the same bytes come back.
 
 use std::ops::Range;
 
-/// A byte that is not part of any UTF-8 text, and begins no element of a listpack.
+use super::parts::{Parts, Rest};
+
+/// A byte that is not part of any UTF-8 text.
 const MARK: u8 = 0xf5;
-const ESCAPED: u8 = 0;
-const UUID: u8 = 1;
+const END: u8 = 0;
+const ESCAPED: u8 = 1;
+const UUID: u8 = 2;
 /// Numbers of digits in the groups of a UUID.
 const UUID_GROUPS: [usize; 5] = [8, 4, 4, 4, 12];
 /// Bytes of a UUID with its dashes.
@@ -65,72 +63,61 @@ fn is_decimal(digits: &[u8]) -> bool {
     digits.iter().all(u8::is_ascii_digit)
 }
 
-/// The two parts of a node.
-pub(super) struct Parts {
-    pub(super) text: Vec<u8>,
-    pub(super) digits: Vec<u8>,
+/// Appends a string to the parts.
+pub(super) fn push(bytes: &[u8], parts: &mut Parts) {
+    let (mut copied, mut searched) = (0, 0);
+    while let Some(stretch) = next_stretch(bytes, searched) {
+        let mut at = stretch.start;
+        while at + MIN_DIGITS <= stretch.end {
+            let rest = &bytes[at..stretch.end];
+            let run = rest.iter().take(MAX_DIGITS);
+            let run = run.take_while(|byte| **byte != b'-').count();
+            // The bytes before a UUID may look like digits, too.
+            let uuid_start = run.checked_sub(UUID_GROUPS[0]).filter(|_| run < MIN_DIGITS);
+            if let Some(start) = uuid_start.filter(|start| begins_with_uuid(&rest[*start..])) {
+                push_text(&bytes[copied..at + start], parts);
+                push_uuid(&rest[start..], parts);
+                at += start + UUID_LEN;
+                copied = at;
+            } else if run >= MIN_DIGITS && !is_decimal(&rest[..run]) {
+                let pairs = run / 2;
+                push_text(&bytes[copied..at], parts);
+                parts.text.extend([MARK, pairs as u8]);
+                push_digits(&rest[..2 * pairs], parts);
+                at += 2 * pairs;
+                copied = at;
+            } else {
+                at += run + 1;
+            }
+        }
+        searched = stretch.end;
+    }
+    push_text(&bytes[copied..], parts);
+    parts.text.extend([MARK, END]);
 }
 
-impl Parts {
-    pub(super) fn of(bytes: &[u8]) -> Parts {
-        let mut parts = Parts {
-            text: Vec::with_capacity(bytes.len() + bytes.len() / 16),
-            digits: Vec::with_capacity(bytes.len() / 2),
-        };
-        let (mut copied, mut searched) = (0, 0);
-        while let Some(stretch) = next_stretch(bytes, searched) {
-            let mut at = stretch.start;
-            while at + MIN_DIGITS <= stretch.end {
-                let rest = &bytes[at..stretch.end];
-                let run = rest.iter().take(MAX_DIGITS);
-                let run = run.take_while(|byte| **byte != b'-').count();
-                // The bytes before a UUID may look like digits, too.
-                let uuid_start = run.checked_sub(UUID_GROUPS[0]).filter(|_| run < MIN_DIGITS);
-                if let Some(start) = uuid_start.filter(|start| begins_with_uuid(&rest[*start..])) {
-                    parts.push_text(&bytes[copied..at + start]);
-                    parts.push_uuid(&rest[start..]);
-                    at += start + UUID_LEN;
-                    copied = at;
-                } else if run >= MIN_DIGITS && !is_decimal(&rest[..run]) {
-                    let pairs = run / 2;
-                    parts.push_text(&bytes[copied..at]);
-                    parts.text.extend([MARK, pairs as u8]);
-                    parts.push_digits(&rest[..2 * pairs]);
-                    at += 2 * pairs;
-                    copied = at;
-                } else {
-                    at += run + 1;
-                }
-            }
-            searched = stretch.end;
-        }
-        parts.push_text(&bytes[copied..]);
-        parts
+fn push_text(mut text: &[u8], parts: &mut Parts) {
+    while let Some(at) = memchr::memchr(MARK, text) {
+        parts.text.extend_from_slice(&text[..=at]);
+        parts.text.push(ESCAPED);
+        text = &text[at + 1..];
     }
+    parts.text.extend_from_slice(text);
+}
 
-    fn push_text(&mut self, mut text: &[u8]) {
-        while let Some(at) = memchr::memchr(MARK, text) {
-            self.text.extend_from_slice(&text[..=at]);
-            self.text.push(ESCAPED);
-            text = &text[at + 1..];
-        }
-        self.text.extend_from_slice(text);
+fn push_uuid(uuid: &[u8], parts: &mut Parts) {
+    parts.text.extend([MARK, UUID]);
+    let mut at = 0;
+    for len in UUID_GROUPS {
+        push_digits(&uuid[at..at + len], parts);
+        at += len + 1;
     }
+}
 
-    fn push_uuid(&mut self, uuid: &[u8]) {
-        self.text.extend([MARK, UUID]);
-        let mut at = 0;
-        for len in UUID_GROUPS {
-            self.push_digits(&uuid[at..at + len]);
-            at += len + 1;
-        }
-    }
-
-    fn push_digits(&mut self, digits: &[u8]) {
-        let pairs = digits.as_chunks().0.iter();
-        self.digits
-            .extend(pairs.map(|[high, low]| value(*high) << 4 | value(*low)));
-    }
+fn push_digits(digits: &[u8], parts: &mut Parts) {
+    let pairs = digits.as_chunks().0.iter();
+    let bytes = pairs.map(|[high, low]| value(*high) << 4 | value(*low));
+    parts.noise.extend(bytes);
 }
 
 /// The next stretch of digits and dashes from `from` on that covers a whole word.
@@ -143,27 +130,27 @@ fn next_stretch(bytes: &[u8], from: usize) -> Option<Range<usize>> {
     Some(word - before..word + WORD + after)
 }
 
-/// Appends the bytes from which [`Parts::of`] has made these parts.
-pub(super) fn join(mut text: &[u8], mut digits: &[u8], out: &mut Vec<u8>) {
-    let mut push_digits = |pairs: usize, out: &mut Vec<u8>| {
-        let pairs = digits.split_off(..pairs).expect("each mark has its digits");
-        let digits_of = |pair: &u8| [pair >> 4, pair & 15].map(|value| DIGITS[usize::from(value)]);
-        out.extend(pairs.iter().flat_map(digits_of));
-    };
-    while let Some(at) = memchr::memchr(MARK, text) {
-        out.extend_from_slice(&text[..at]);
-        match text[at + 1] {
+/// Takes the string that [`push`] has added to the parts, and appends it to `out`.
+pub(super) fn take(rest: &mut Rest<'_>, out: &mut Vec<u8>) {
+    loop {
+        let at = memchr::memchr(MARK, rest.text).expect("a mark ends the string");
+        out.extend_from_slice(rest.take_text(at));
+        match rest.take_text(2)[1] {
+            END => return,
             ESCAPED => out.push(MARK),
             UUID => {
                 for len in UUID_GROUPS {
-                    push_digits(len / 2, out);
+                    write_digits(rest.take_noise(len / 2), out);
                     out.push(b'-');
                 }
                 out.pop();
             }
-            pairs => push_digits(usize::from(pairs), out),
+            pairs => write_digits(rest.take_noise(usize::from(pairs)), out),
         }
-        text = &text[at + 2..];
     }
-    out.extend_from_slice(text);
+}
+
+fn write_digits(pairs: &[u8], out: &mut Vec<u8>) {
+    let digits_of = |pair: &u8| [pair >> 4, pair & 15].map(|value| DIGITS[usize::from(value)]);
+    out.extend(pairs.iter().flat_map(digits_of));
 }

@@ -16,6 +16,7 @@
 mod codec;
 mod filter;
 mod hex;
+mod parts;
 mod recent;
 #[cfg(test)]
 pub(super) mod tests;
@@ -69,7 +70,7 @@ impl Compressed {
         let (main, last) = frames.split_at(size_class_within(frames.len()));
         let allocated = main.len() + size_class(HEADER + filter.len() + last.len());
         // Less than an eighth is not worth the time of each later expansion.
-        if allocated > size_class(size) / 8 * 7 {
+        if allocated > size / 8 * 7 {
             return None;
         }
         let id = NEXT_ID.fetch_add(1, Relaxed).to_le_bytes();
@@ -121,8 +122,9 @@ impl Compressed {
 
     fn decode(&self) -> Listpack {
         let frames = [&self.main[..], self.filter_and_last().1].concat();
-        let bytes = codec::expand(&frames, self.size());
-        Listpack::from_bytes(bytes).expect("a listpack was compressed")
+        let pack = codec::expand(&frames, self.size());
+        assert_eq!(pack.bytes().len(), self.size(), "a node comes back whole");
+        pack
     }
 
     /// Moves the bytes; see [`crate::defrag`].
@@ -133,8 +135,7 @@ impl Compressed {
 }
 
 fn frames_of(pack: &Listpack) -> Option<Vec<u8>> {
-    let bytes = Some(pack.bytes()).filter(|bytes| SIZES.contains(&bytes.len()));
-    codec::compress(bytes?)
+    codec::compress(Some(pack).filter(|pack| SIZES.contains(&pack.bytes().len()))?)
 }
 
 /// The largest size class that is not above `bytes`, which are at least eight.

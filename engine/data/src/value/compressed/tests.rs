@@ -42,9 +42,33 @@ fn noise_and_extreme_sizes_stay_plain() {
 
 #[test]
 fn a_failed_attempt_does_not_affect_the_next_node() {
-    let before = codec::compress(jobs(1).bytes());
-    assert_eq!(codec::compress(b"too short for a frame"), None);
-    assert!(before.is_some() && codec::compress(jobs(1).bytes()) == before);
+    let before = codec::compress(&jobs(1));
+    assert_eq!(
+        codec::compress(&pack_of(&[b"too short for a frame".into()])),
+        None
+    );
+    assert!(before.is_some() && codec::compress(&jobs(1)) == before);
+}
+
+#[test]
+fn encodings_that_would_not_come_back_stay_plain() {
+    let pack = |count: [u8; 2], element: &[u8]| {
+        let elements = element.repeat(200);
+        let size = (elements.len() as u32 + 7).to_le_bytes();
+        Listpack::from_bytes([&size[..], &count, &elements, &[0xff]].concat()).expect("it is valid")
+    };
+    assert!(Compressed::of_list(&pack([200, 0], b"\x83abc\x04")).is_some());
+    assert!(Compressed::of_list(&pack([0xff, 0xff], b"\x83abc\x04")).is_none());
+    assert!(Compressed::of_list(&pack([200, 0], b"\xe0\x03abc\x05")).is_none());
+    assert!(Compressed::of_list(&pack([200, 0], b"\xf1\x07\x00\x03")).is_none());
+}
+
+#[test]
+fn long_elements_come_back() {
+    for len in (4090..4100).chain(16_370..16_390).chain([65_000]) {
+        let pack = pack_of(&[vec![b'x'; len]]);
+        assert!(Compressed::of_stream(&pack).expect("it shrinks").expand() == pack);
+    }
 }
 
 #[test]
@@ -89,6 +113,7 @@ fn fragment() -> impl Strategy<Value = Vec<u8>> {
         "[0-9a-f]{500,530}",
         "[0-9]{14,20}",
         "[-0ax]{0,20}",
+        r"(0?[0-2]?[0-9]{1,2}\.){3}[0-2]?[0-9]{1,2}",
     ];
     prop_oneof![
         4 => texts.prop_map(String::into_bytes),
@@ -96,14 +121,21 @@ fn fragment() -> impl Strategy<Value = Vec<u8>> {
     ]
 }
 
+fn element() -> impl Strategy<Value = Vec<u8>> {
+    let number = (any::<i64>(), 0..64_u32).prop_map(|(number, shift)| number >> shift);
+    prop_oneof![
+        3 => prop::collection::vec(fragment(), 0..4).prop_map(|fragments| fragments.concat()),
+        1 => number.prop_map(|number| number.to_string().into_bytes()),
+    ]
+}
+
 proptest! {
     #[test]
-    fn digits_come_back_byte_for_byte(fragments in prop::collection::vec(fragment(), 0..12)) {
-        let (bytes, mut joined) = (fragments.concat(), Vec::new());
-        let parts = hex::Parts::of(&bytes);
-        hex::join(&parts.text, &parts.digits, &mut joined);
-        prop_assert_eq!(joined, bytes);
-        let pack = pack_of(&fragments);
+    fn elements_come_back_byte_for_byte(elements in prop::collection::vec(element(), 0..20)) {
+        let pack = pack_of(&elements);
+        let parts::Parts { text, noise } = &parts::Parts::of(&pack).expect("we have encoded it");
+        prop_assert!(noise.len() <= pack.bytes().len() / 2);
+        prop_assert_eq!(&parts::join(parts::Rest { text, noise }, pack.bytes().len()), &pack);
         if let Some(compressed) = Compressed::of_list(&pack) {
             prop_assert_eq!(compressed.expand(), pack);
         }
