@@ -8,9 +8,9 @@
 
 use std::ops::Range;
 
-use super::super::node::{FRONT_BYTES, Node};
 use super::Nodes;
 use crate::memory::Changing;
+use crate::value::list::node::{FRONT_BYTES, Node};
 use crate::value::piece::Sheddable;
 
 /// Distance in bytes from both ends at which a node is compressed.
@@ -22,6 +22,8 @@ const EXPANDED_BELOW: usize = 112 << 10;
 const MIN_WIDTH: usize = FRONT_BYTES;
 /// Bytes that a node adds to a distance at most, so that one long element does not move many nodes inwards.
 const MAX_WIDTH: usize = 8 << 10;
+/// Number of nodes between an inner node and an end at most.
+const MAX_OUTER: usize = COMPRESSED_FROM / MIN_WIDTH;
 /// Number of nodes that may have become inner ones at an end since the last insertion, with some to spare.
 const MAX_NEWLY_INNER: usize = 4 * MAX_WIDTH / MIN_WIDTH;
 
@@ -75,6 +77,20 @@ impl Nodes {
         start..self.ring.len() - behind
     }
 
+    /// The inner nodes, as far as it matters around the index `at`. It spares a long list the walk from a distant end.
+    fn inner_around(&self, at: usize) -> Range<usize> {
+        let len = self.ring.len();
+        if len < 3 * MAX_OUTER {
+            self.beyond(COMPRESSED_FROM)
+        } else if at <= MAX_OUTER {
+            count_within(self.ring.iter(), COMPRESSED_FROM)..len - MAX_OUTER
+        } else if at >= len - 1 - MAX_OUTER {
+            MAX_OUTER..len - count_within(self.ring.iter().rev(), COMPRESSED_FROM)
+        } else {
+            MAX_OUTER..len - MAX_OUTER
+        }
+    }
+
     fn compress(&mut self, at: usize) {
         if self.ring[at].awaits_compression() {
             let mut node = Changing::new(&mut self.ring[at], &mut self.bytes);
@@ -94,7 +110,7 @@ impl Nodes {
     /// Compresses the open node if it is an inner one.
     pub(super) fn close(&mut self) {
         let open = std::mem::take(&mut self.compression.open) as usize;
-        if open > 0 && self.beyond(COMPRESSED_FROM).contains(&open) {
+        if open > 0 && self.inner_around(open).contains(&open) {
             self.compress(open);
         }
     }
@@ -109,7 +125,7 @@ impl Nodes {
         if self.ring.len() <= 2 * COMPRESSED_FROM / MAX_WIDTH {
             return;
         }
-        let inner = self.beyond(COMPRESSED_FROM);
+        let inner = self.inner_around(at);
         if inner.contains(&at) {
             self.close();
             self.compression.open = at as u32;

@@ -34,10 +34,17 @@ fn assert_similar_after_loading(list: &List, limit: NodeLimit) {
 fn only_inner_nodes_are_compressed() {
     let limit = limit(-2, 0);
     assert_eq!(compressed_nodes(&jobs(End::Back, 1400, limit)), 0);
-    let forms = forms(&jobs(End::Back, 3000, limit));
-    let (front, rest) = forms.split_at(16);
-    let (inner, back) = rest.split_at(rest.len() - 17);
-    assert!(!front.contains(&true) && !inner.contains(&false) && !back.contains(&true));
+    // At the front the first pushes make one full node, and then nodes of a quarter of its size.
+    for (end, count, in_front, behind) in [
+        (End::Back, 3000, 16, 17),
+        (End::Back, 12_000, 16, 17),
+        (End::Front, 12_000, 17, 61),
+    ] {
+        let forms = forms(&jobs(end, count, limit));
+        let (front, rest) = forms.split_at(in_front);
+        let (inner, back) = rest.split_at(rest.len() - behind);
+        assert!(!front.contains(&true) && !inner.contains(&false) && !back.contains(&true));
+    }
 }
 
 #[test]
