@@ -26,6 +26,8 @@ use super::id::StreamId;
 use crate::defrag::Mover;
 use crate::memory::Allocated;
 use crate::packed::listpack::{Cursor, Listpack};
+use crate::table::size_class::size_class;
+use crate::thin::ThinBox;
 use crate::value::compressed::Compressed;
 use crate::value::list::NodeRef;
 use crate::value::piece::{ColdNode, Sheddable};
@@ -43,12 +45,24 @@ pub struct Node(Body);
 
 #[derive(Clone)]
 enum Body {
-    Hot(Listpack),
-    Compressed { contents: Compressed, living: u16 },
+    Own(Own),
     Cold(ColdNode),
 }
 
-const _: () = assert!(size_of::<Node>() <= 24);
+/// Contents that belong to the node alone. They take one word, so that a node takes no more than a cold one needs.
+#[derive(Clone)]
+enum Own {
+    Hot(Listpack),
+    Compressed(ThinBox<CompressedNode>),
+}
+
+#[derive(Clone)]
+struct CompressedNode {
+    contents: Compressed,
+    living: u16,
+}
+
+const _: () = assert!(size_of::<Node>() <= 16);
 
 /// The listpack of a node, for as long as a reader needs it.
 #[derive(Clone)]
@@ -90,15 +104,15 @@ impl Sheddable for Node {
     fn cold(&self) -> Option<&ColdNode> {
         match &self.0 {
             Body::Cold(cold) => Some(cold),
-            Body::Hot(_) | Body::Compressed { .. } => None,
+            Body::Own(_) => None,
         }
     }
 
     #[inline]
     fn compressed(&self) -> Option<&Compressed> {
         match &self.0 {
-            Body::Compressed { contents, .. } => Some(contents),
-            Body::Hot(_) | Body::Cold(_) => None,
+            Body::Own(Own::Compressed(node)) => Some(&node.contents),
+            _ => None,
         }
     }
 
@@ -128,8 +142,10 @@ impl Allocated for Node {
     #[inline]
     fn allocated(&self) -> usize {
         match &self.0 {
-            Body::Hot(pack) => pack.allocated(),
-            Body::Compressed { contents, .. } => contents.allocated(),
+            Body::Own(Own::Hot(pack)) => pack.allocated(),
+            Body::Own(Own::Compressed(node)) => {
+                size_class(size_of::<CompressedNode>()) + node.contents.allocated()
+            }
             Body::Cold(cold) => cold.allocated(),
         }
     }
@@ -146,7 +162,7 @@ impl Node {
             pack.push_back(field);
         }
         pack.push_back(0);
-        let mut node = Node(Body::Hot(pack));
+        let mut node = Node(Body::Own(Own::Hot(pack)));
         node.push_entry(StreamId::MIN, StreamId::MIN, true, pairs);
         node
     }
@@ -166,7 +182,7 @@ impl Node {
                 living += 1;
             }
         }
-        let node = Node(Body::Hot(pack));
+        let node = Node(Body::Own(Own::Hot(pack)));
         (node.living() == living && node.dead() == dead).then_some(node)
     }
 
@@ -174,8 +190,8 @@ impl Node {
     #[inline]
     fn pack(&self) -> Pack<'_> {
         match &self.0 {
-            Body::Hot(pack) => Pack::Borrowed(pack),
-            Body::Compressed { contents, .. } => Pack::Expanded(contents.read()),
+            Body::Own(Own::Hot(pack)) => Pack::Borrowed(pack),
+            Body::Own(Own::Compressed(node)) => Pack::Expanded(node.contents.read()),
             Body::Cold(cold) => Pack::Borrowed(pack_of(cold)),
         }
     }
@@ -192,26 +208,29 @@ impl Node {
     /// Gives a cold or compressed node its own copy of its contents.
     #[cold]
     pub(super) fn make_hot(&mut self) {
-        self.0 = Body::Hot(match &self.0 {
-            Body::Hot(_) => return,
-            Body::Compressed { contents, .. } => contents.expand(),
+        self.0 = Body::Own(Own::Hot(match &self.0 {
+            Body::Own(Own::Hot(_)) => return,
+            Body::Own(Own::Compressed(node)) => node.contents.expand(),
             Body::Cold(cold) => pack_of(cold).clone(),
-        });
+        }));
     }
 
     /// True if the node is neither cold nor compressed.
     #[inline]
     pub(super) fn is_hot(&self) -> bool {
-        matches!(self.0, Body::Hot(_))
+        matches!(self.0, Body::Own(Own::Hot(_)))
     }
 
     /// Compresses a hot node, unless that saves too little.
     pub(super) fn compress(&mut self) {
-        if let Body::Hot(pack) = &self.0
+        if let Body::Own(Own::Hot(pack)) = &self.0
             && let Ok(living) = u16::try_from(self.living())
             && let Some(contents) = Compressed::of_stream(pack)
         {
-            self.0 = Body::Compressed { contents, living };
+            self.0 = Body::Own(Own::Compressed(ThinBox::new(CompressedNode {
+                contents,
+                living,
+            })));
         }
     }
 
@@ -221,7 +240,7 @@ impl Node {
             self.make_hot();
         }
         match &mut self.0 {
-            Body::Hot(pack) => pack,
+            Body::Own(Own::Hot(pack)) => pack,
             _ => unreachable!("it was just made hot"),
         }
     }
@@ -235,8 +254,8 @@ impl Node {
     #[inline]
     pub fn living(&self) -> usize {
         match &self.0 {
-            Body::Hot(_) => self.number(0),
-            Body::Compressed { living, .. } => usize::from(*living),
+            Body::Own(Own::Hot(_)) => self.number(0),
+            Body::Own(Own::Compressed(node)) => usize::from(node.living),
             Body::Cold(cold) => cold.elements(),
         }
     }
@@ -392,8 +411,11 @@ impl Node {
     /// Moves the bytes; see [`crate::defrag`].
     pub(super) fn defrag(&mut self, mover: &mut Mover<'_>) {
         match &mut self.0 {
-            Body::Hot(pack) => _ = pack.defrag(mover),
-            Body::Compressed { contents, .. } => contents.defrag(mover),
+            Body::Own(Own::Hot(pack)) => _ = pack.defrag(mover),
+            Body::Own(Own::Compressed(node)) => {
+                node.defrag_box(mover);
+                node.contents.defrag(mover);
+            }
             Body::Cold(_) => {}
         }
     }

@@ -157,10 +157,11 @@ impl Entry<'_> {
     /// Calls `visit` with every field and value in their order.
     #[inline]
     pub fn each(&self, mut visit: impl FnMut(Element<'_>)) {
-        let body = self.pack.iter_from(self.body_at);
+        let pack = &*self.pack;
+        let body = pack.iter_from(self.body_at);
         match self.names_at {
             Some(names_at) => {
-                for (field, value) in self.pack.iter_from(names_at).zip(body).take(self.fields) {
+                for (field, value) in pack.iter_from(names_at).zip(body).take(self.fields) {
                     visit(field);
                     visit(value);
                 }
