@@ -41,8 +41,8 @@ topic! {
         /// Largest node of a list: number of elements, or its size if negative, from -1 (4 KiB) to -5 (64 KiB).
         list_max_listpack_size: i32 = -2, "list-max-listpack-size" / "list-max-ziplist-size",
             Kind::Integer(i32::MIN as i128, i32::MAX as i128);
-        /// Number of nodes at each end of a list that stay uncompressed; 0 disables compression.
-        list_compress_depth: u32 = 0, "list-compress-depth", NATURAL, ignored "lists are not compressed; see tier-dir";
+        /// In Redis, the number of nodes at each end of a list that stay uncompressed.
+        list_compress_depth: u32 = 0, "list-compress-depth", NATURAL, ignored "the inner nodes of long lists are always compressed";
         /// Largest number of members in a set of integers with compact encoding.
         set_max_intset_entries: u64 = 512, "set-max-intset-entries", WIDE_NATURAL;
         /// Largest number of members in any other set with compact encoding.
