@@ -31,6 +31,23 @@ pub fn bytes(reply: Reply) -> Vec<u8> {
     }
 }
 
+/// A text of `len` bytes that compression does not shrink, for lists and streams that have to fill memory. Its ASCII characters are
+/// letters and digits, so it is one word of a command, and can be quoted in a script.
+pub fn incompressible_text(len: usize, seed: u64) -> String {
+    const ASCII: &[u8] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    let (mut text, mut random) = (String::with_capacity(len), Random::new(seed));
+    while text.len() < len {
+        // ASCII alone has so few values that it would shrink by a quarter.
+        let is_wide = text.len() + 2 <= len && random.below(5) < 2;
+        if is_wide {
+            text.extend(char::from_u32(0x100 + random.below(0x700) as u32));
+        } else {
+            text.push(ASCII[random.below(ASCII.len() as u64) as usize].into());
+        }
+    }
+    text
+}
+
 /// Generator of a random word.
 type Part = fn(&mut Random) -> Vec<u8>;
 

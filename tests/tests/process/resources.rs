@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use darter_tests::real::crowd::{ask, connect, flush};
+use darter_tests::real::filling::incompressible_text;
 use darter_tests::real::replicas::{count, follow, info, until, until_linked};
 use darter_tests::real::{Client, Reply, Scene, Server};
 use engine::key::partition::Partitioning;
@@ -284,7 +285,7 @@ fn cold_values_follow_their_partitions() {
     let in_memory = start("--enable-debug-command yes");
     let [client, model] = &mut [&server, &in_memory].map(|server| connect(server.address()));
     assert_eq!(holders(client), [0; 4]);
-    let element = "y".repeat(2000);
+    let elements = Vec::from_iter((0..1200).map(|seed| incompressible_text(2000, seed)));
     for (round, cores) in [4, 1, 4, 1].into_iter().enumerate() {
         for client in [&mut *client, &mut *model] {
             let replaced = || (0..6000).filter(|number| round < 2 || number % 4 > 0);
@@ -292,7 +293,9 @@ fn cold_values_follow_their_partitions() {
             run_all(client, replaced().map(|number| create("key", number)));
             run_all(
                 client,
-                (0..1200).map(|number| format!("RPUSH queue:{} {number}{element}", number % 4)),
+                (0..1200).map(|number| {
+                    format!("RPUSH queue:{} {number}{}", number % 4, elements[number])
+                }),
             );
             assert!(ask(client, "SWAPDB 0 1").is_ok());
         }

@@ -6,7 +6,7 @@ use darter_tests::real::{Client, Reply, Server};
 use engine::random::Random;
 
 use crate::budgets::assert_within_formula;
-use crate::tiering::{KEYS, ask, connect, for_each, options, tier, value};
+use crate::tiering::{KEYS, ask, connect, for_each, job_text, options, tier};
 
 /// One case a line, with `;` between its commands. `!` marks a command that is refused. Every tenth element is `often`.
 const LIST_CASES: &str = "
@@ -80,7 +80,7 @@ fn each_command_of_lists_keeps_to_the_memory() {
     for_each(&mut connect(&server), 0..10 * KEYS, |job| {
         format!(
             "RPUSH queue {}{}",
-            value(job),
+            job_text(job),
             if job % 9 == 0 { " often" } else { "" }
         )
     });
@@ -96,7 +96,7 @@ fn each_command_of_streams_keeps_to_the_memory() {
     let server = Server::with_options(2, &options(&["--tier-max-load", "25%"]));
     let client = &mut connect(&server);
     for_each(client, 0..10 * KEYS, |job| {
-        format!("XADD queue {job}-1 job {}", value(job))
+        format!("XADD queue {job}-1 job {}", job_text(job))
     });
     assert!(ask(client, "XGROUP CREATE queue done $").is_ok());
     run_cases(&server, "stream", STREAM_CASES);
@@ -174,7 +174,9 @@ fn migrate_does_not_take_a_refused_value_for_a_missing_key() {
     );
     let target = Server::with_options(1, &[]);
     let client = &mut connect(&source);
-    for_each(client, 0..2000, |job| format!("RPUSH queue {}", value(job)));
+    for_each(client, 0..2000, |job| {
+        format!("RPUSH queue {}", job_text(job))
+    });
     until("nodes are cold", || {
         tier(client, "written_bytes") > 512 << 10
     });

@@ -6,7 +6,7 @@ use darter_tests::real::replicas::{follow, info, until};
 use darter_tests::real::{Client, Reply, Scene, Server};
 
 use crate::tiering::{
-    KEYS, MEMORY, ask, assert_memory_kept, connect, for_each, options, tier, value,
+    KEYS, MEMORY, ask, assert_memory_kept, connect, for_each, job_text, options, tier, value,
 };
 
 /// Number of jobs that a consumer takes at once.
@@ -30,8 +30,8 @@ fn collect_jobs(reply: Reply, jobs: &mut Vec<Vec<u8>>) {
 impl Queue {
     fn fill(self, client: &mut Client, count: u64) {
         let replies = for_each(client, 0..count, |job| match self {
-            Queue::List => format!("LPUSH queue {}", value(job)),
-            Queue::Stream => format!("XADD queue {job}-1 job {}", value(job)),
+            Queue::List => format!("LPUSH queue {}", job_text(job)),
+            Queue::Stream => format!("XADD queue {job}-1 job {}", job_text(job)),
         });
         assert_eq!(
             replies
@@ -57,7 +57,7 @@ impl Queue {
             assert!(
                 taken
                     .into_iter()
-                    .eq(batch.clone().map(|job| value(job).into_bytes())),
+                    .eq(batch.clone().map(|job| job_text(job).into_bytes())),
                 "{batch:?}"
             );
             if let Queue::Stream = self {
@@ -183,10 +183,10 @@ fn a_search_keeps_few_of_the_pieces_after_its_match() {
     let client = &mut connect(&server);
     let first_match = 4 * KEYS;
     for_each(client, 0..2 * first_match, |index| {
-        format!("RPUSH queue {}", value(index / first_match))
+        format!("RPUSH queue {}", job_text(index / first_match))
     });
     assert_eq!(
-        ask(client, &format!("LPOS queue {}", value(1))),
+        ask(client, &format!("LPOS queue {}", job_text(1))),
         Reply::Integer(first_match as i64)
     );
     crate::budgets::assert_within_formula(&server, &[]);

@@ -5,7 +5,7 @@ use darter_tests::real::replicas::{count, until};
 use darter_tests::real::{Reply, Scene, Server};
 
 use crate::budgets::assert_within_formula;
-use crate::tiering::{KEYS, MEMORY, ask, connect, for_each, options, tier, value};
+use crate::tiering::{KEYS, MEMORY, ask, connect, for_each, job_text, options, tier, value};
 
 /// Waits until the log has this text, and returns the number of its occurrences.
 fn until_logged(path: &str, text: &str) -> usize {
@@ -20,12 +20,12 @@ fn scattered_pending_entries_are_read_without_their_neighbours() {
     let server = Server::with_options(2, &options(&[]));
     let client = &mut connect(&server);
     for_each(client, 0..6 * KEYS, |job| {
-        format!("XADD queue {job}-1 job {}", value(job))
+        format!("XADD queue {job}-1 job {}", job_text(job))
     });
     assert!(ask(client, "XGROUP CREATE queue workers $").is_ok());
     let pending = (0..6 * KEYS).step_by(20);
     let ids: String = pending.clone().map(|job| format!(" {job}-1")).collect();
-    let expected = Vec::from_iter(pending.map(|job| Reply::Bulk(Some(value(job).into()))));
+    let expected = Vec::from_iter(pending.map(|job| Reply::Bulk(Some(job_text(job).into()))));
     for command in [
         &format!("XCLAIM queue workers me 0{ids} FORCE"),
         "XREADGROUP GROUP workers me STREAMS queue 0",
@@ -54,7 +54,7 @@ fn a_whole_list_is_read_with_a_warning_and_without_evictions() {
     let client = &mut connect(&server);
     for_each(client, 0..1000, |key| format!("SET {key} 1"));
     for_each(client, 0..3 * KEYS, |job| {
-        format!("RPUSH queue {}", value(job))
+        format!("RPUSH queue {}", job_text(job))
     });
     for limits in ["tier-max-size 1gb", "tier-max-size 1mb maxmemory 20mb"] {
         assert!(ask(client, &format!("CONFIG SET {limits}")).is_ok());
@@ -84,7 +84,9 @@ fn a_large_hash_is_named_before_memory_is_full() {
         format!("HSET profiles {at} {}", value(at))
     });
     until_logged(&log, "profiles");
-    for_each(client, 0..KEYS, |job| format!("RPUSH queue {}", value(job)));
+    for_each(client, 0..KEYS, |job| {
+        format!("RPUSH queue {}", job_text(job))
+    });
     assert_eq!(until_logged(&log, "only as a whole"), 1);
 }
 

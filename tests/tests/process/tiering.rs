@@ -11,6 +11,7 @@ use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use darter_tests::real::harm::{refusing, with_hanging_tier};
@@ -63,6 +64,13 @@ pub(crate) fn tier(client: &mut Client, name: &str) -> u64 {
 
 pub(crate) fn value(key: u64) -> String {
     format!("{key:016}").repeat(VALUE as usize / 16)
+}
+
+/// Like [`value`], for a list or stream, whose nodes would compress that text. A node has room for only one job.
+pub(crate) fn job_text(job: u64) -> String {
+    static FILLER: LazyLock<String> =
+        LazyLock::new(|| filling::incompressible_text(VALUE as usize - 16, 1));
+    format!("{job:016}{}", *FILLER)
 }
 
 /// Sends a command for each key, and returns the replies.
@@ -644,7 +652,8 @@ fn a_snapshot_of_a_full_tier_causes_no_further_evictions() {
         ];
         let server = Server::with_options(2, &options(&more));
         let client = &mut connect(&server);
-        let body = value(0).repeat(repeats);
+        let text = if command == "RPUSH" { job_text } else { value };
+        let body = text(0).repeat(repeats);
         let write = |client: &mut Client, keys: Range<u64>| {
             for key in keys {
                 let key = key.to_string();
@@ -711,7 +720,7 @@ fn idle_readers_of_streams_cause_no_evictions() {
     let server = Server::with_options(2, &options(&["--maxmemory-policy", "allkeys-lru"]));
     let client = &mut connect(&server);
     for_each(client, 0..STREAMS * 40, |at| {
-        format!("XADD s{} * f {}", at / 40, value(at))
+        format!("XADD s{} * f {}", at / 40, job_text(at))
     });
     let mut readers = Vec::new();
     for stream in 0..STREAMS {

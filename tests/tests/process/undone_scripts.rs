@@ -1,6 +1,7 @@
 //! Endless scripts that have written are ended and undone, by UNDO and at limits.
 
 use darter_tests::real::crowd::{ask, connect, flush};
+use darter_tests::real::filling::incompressible_text;
 use darter_tests::real::replicas::{follow, until, until_linked};
 use darter_tests::real::{Client, Reply, Server, free_address};
 use engine::value::Type;
@@ -431,13 +432,8 @@ fn held_messages_count_for_the_memory_limit() {
 fn a_time_limit_alone_copies_no_huge_value() {
     let server = start("--script-time-limit 600000 --busy-reply-threshold 10");
     let client = &mut connect(server.address());
-    run(
-        client,
-        &format!(
-            "RPUSH list{}",
-            format!(" {}", "x".repeat(1000)).repeat(5000)
-        ),
-    );
+    let elements = Vec::from_iter((0..5000).map(|seed| incompressible_text(1000, seed)));
+    run(client, &format!("RPUSH list {}", elements.join(" ")));
     let script = lua("RENAME list other", "") + "while true do end";
     client.queue_words(&["EVAL", &script, "0"]).send().unwrap();
     until("the reason is logged", || {
@@ -474,10 +470,11 @@ fn a_large_removal_in_a_script_does_not_double_its_value() {
     ] {
         let server = Server::start(1);
         let client = &mut connect(server.address());
-        let fill = lua(fill, "").replace("'VALUE'", "string.rep('v', 7000) .. i");
+        let fill = lua(fill, "").replace("'VALUE'", "ARGV[1] .. i");
+        let text = incompressible_text(7000, 1);
         for start in (0..6000).step_by(200) {
             let script = format!("for i = {start}, {start} + 199 do {fill} end");
-            assert!(flush(client.queue_words(&["EVAL", &script, "1", "k"]))[0].is_null());
+            assert!(flush(client.queue_words(&["EVAL", &script, "1", "k", &text]))[0].is_null());
         }
         let before = server.peak_resident();
         assert!(flush(client.queue_words(&["EVAL", &lua(removal, ""), "1", "k"]))[0].is_null());

@@ -571,18 +571,24 @@ fn a_set_that_is_always_lent_is_saved_piece_by_piece() {
 #[test]
 fn former_elements_count_for_the_snapshot_and_passing_ones_do_not() {
     const ELEMENTS: usize = 200;
-    let text = "x".repeat(1000);
+    const TEXT_BYTES: usize = 1000;
+    // Random bytes, which the nodes of lists and streams can't compress.
+    let text_of = |number: usize| {
+        let mut random = Random::new(number as u64);
+        let bytes = (0..TEXT_BYTES).map(|_| format!("\\x{:02x}", random.below(256)));
+        format!("\"{}\"", String::from_iter(bytes))
+    };
     let repeat = |shard: &mut Shard, command: &str, round: usize| {
-        for number in 1..=ELEMENTS {
-            let number = (round * ELEMENTS + number).to_string();
-            run(shard, &command.replace('#', &number).replace('%', &text));
+        for number in (1..=ELEMENTS).map(|number| round * ELEMENTS + number) {
+            let command = command.replace('#', &number.to_string());
+            run(shard, &command.replace('%', &text_of(number)));
         }
     };
     let kinds = [
-        ("ZADD z 1 %#", "ZREM z %#"),
-        ("SADD s %#", "SREM s %#"),
-        ("HSET h %# 1", "HDEL h %#"),
-        ("RPUSH l %#", "RPOP l"),
+        ("ZADD z 1 %", "ZREM z %"),
+        ("SADD s %", "SREM s %"),
+        ("HSET h % 1", "HDEL h %"),
+        ("RPUSH l %", "RPOP l"),
         ("XADD x # f %", "XDEL x #"),
     ];
     let mut shard = shard();
@@ -597,12 +603,12 @@ fn former_elements_count_for_the_snapshot_and_passing_ones_do_not() {
         repeat(&mut shard, add, 2);
         repeat(&mut shard, remove, 2);
         assert!(
-            shard.bytes_for_snapshot() < before + 20 * text.len(),
+            shard.bytes_for_snapshot() < before + 20 * TEXT_BYTES,
             "{add}"
         );
         repeat(&mut shard, remove, 1);
         assert!(
-            shard.bytes_for_snapshot() >= before + ELEMENTS * text.len(),
+            shard.bytes_for_snapshot() >= before + ELEMENTS * TEXT_BYTES,
             "{remove}"
         );
     }

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 
 use darter_tests::real::crowd::{ask, connect, number};
-use darter_tests::real::filling::settle;
+use darter_tests::real::filling::{incompressible_text, settle};
 use darter_tests::real::replicas::{count, until, until_linked};
 use darter_tests::real::{Client, free_address};
 use engine::key::slot::Slot;
@@ -17,7 +17,10 @@ use crate::budgets::{assert_within_formula, until_readers_wait};
 const VALUE: usize = 100_000;
 
 fn fill_stream(node: &mut Node, entries: usize) {
-    node.script(&format!("for i = 1, {entries} do redis.call('XADD', '{{b}}stream', i, 'f', string.rep('x', 10000)) end"));
+    let text = incompressible_text(10_000, 1);
+    node.script(&format!(
+        "for i = 1, {entries} do redis.call('XADD', '{{b}}stream', i, 'f', '{text}') end"
+    ));
 }
 
 #[test]

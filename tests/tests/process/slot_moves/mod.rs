@@ -376,8 +376,9 @@ fn queues_that_are_cold_in_pieces_move_between_tiers() {
         HALVES,
         "--tier-dir . --tier-always no --maxmemory 24mb --rdbcompression no",
     );
+    let filler = filling::incompressible_text(49_995, 1);
     for job in 1..=600 {
-        let text = format!("{job:05}").repeat(10_000);
+        let text = format!("{job:05}{filler}");
         source.run(&format!("RPUSH {{b}}list {text}"));
         source.run(&format!("XADD {{b}}stream {job} job {text}"));
         source.run(&format!("ARINSERT {{b}}array {text}"));
