@@ -83,6 +83,7 @@ mod tests {
             limits: &Limits::default(),
             seed: HashSeed(1),
             now: UnixMillis(0),
+            shapes: None,
         };
         let loaded = read(layout(set, Version::V11), &mut Reader::new(&bytes), &maker);
         (loaded.expect("it was just written"), bytes)
