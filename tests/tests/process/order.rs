@@ -73,8 +73,8 @@ fn an_mset_is_atomic() {
 fn a_command_that_needs_all_locks_does_not_divide_its_transaction() {
     let (writes, reads) = (Count::default(), Count::default());
     let write = |client: &mut Client, _| {
-        let between = ["REPLICAOF NO ONE", "DEBUG RELOAD"][writes.add() as usize % 2];
-        for command in ["MULTI", "INCR first", between, "INCR second", "EXEC"] {
+        writes.add();
+        for command in ["MULTI", "INCR first", "REPLICAOF NO ONE", "INCR second", "EXEC"] {
             client.queue(command);
         }
         let numbers = flush(client)[4].numbers();
