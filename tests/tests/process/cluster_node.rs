@@ -100,6 +100,10 @@ impl Node {
         until("the primary knows its replica", || {
             primary.say("CLUSTER NODES").contains(" slave ")
         });
+        // As in Redis, the snapshot of a full sync counts as running for a moment after the replica has loaded it.
+        until("the primary has ended its snapshot", || {
+            info(&mut primary.client, "persistence", "rdb_bgsave_in_progress") == "0"
+        });
     }
 
     /// Kills the server, and starts it with the same files.

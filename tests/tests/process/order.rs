@@ -74,7 +74,13 @@ fn a_command_that_needs_all_locks_does_not_divide_its_transaction() {
     let (writes, reads) = (Count::default(), Count::default());
     let write = |client: &mut Client, _| {
         writes.add();
-        for command in ["MULTI", "INCR first", "REPLICAOF NO ONE", "INCR second", "EXEC"] {
+        for command in [
+            "MULTI",
+            "INCR first",
+            "REPLICAOF NO ONE",
+            "INCR second",
+            "EXEC",
+        ] {
             client.queue(command);
         }
         let numbers = flush(client)[4].numbers();
