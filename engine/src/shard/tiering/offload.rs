@@ -13,6 +13,7 @@ use crate::tier::LARGE;
 use crate::tier::record::Item;
 use crate::time::UnixMillis;
 use crate::value::ValueRef;
+use crate::value::collection::Collection;
 
 /// Number of buckets in a step.
 const STEP: usize = 16;
@@ -120,6 +121,8 @@ impl Tier {
     fn movable_bytes(&self, entry: Entry<'_>) -> Option<usize> {
         let (bytes, len) = match entry.hot_value()? {
             ValueRef::String(string) => (string.len(), string.len()),
+            // A file has up to five bytes for an integer of 32 bits, which may take a few bits in memory.
+            ValueRef::Set(set) => (set.allocated().max(5 * set.len()), set.len()),
             collection => (collection.collection_bytes(), collection.elements()),
         };
         let fits = self.policy.is_always

@@ -18,6 +18,8 @@ use crate::value::string::parse_int;
 const PACKED_EXTRA: usize = 10;
 /// Inserting an integer takes about as long as decoding and encoding this many.
 const REBUILT_PER_INSERTION: usize = 4;
+/// Number of integers that are added together at most. They take 1 MiB meanwhile, which may be thirty times their size in the set.
+const MAX_COLLECTED: usize = 128 << 10;
 
 impl Set {
     /// Adds the `count` members of one command or stored value. Returns the number of new members.
@@ -45,6 +47,9 @@ impl Set {
                     numbers.reserve(count.saturating_sub(index).min(1 << 10));
                 }
                 numbers.push(number);
+                if numbers.len() == MAX_COLLECTED {
+                    self.add_numbers(std::mem::take(&mut numbers), limits, seed);
+                }
             } else {
                 if self.is_intset() {
                     // The earlier integers decide which form follows, and come first in a listpack.
