@@ -424,6 +424,10 @@ impl Shard {
             .as_mut()
             .expect("a shard that compresses has a compressor");
         let (bytes, dictionary) = compressor.compress(plain.value());
+        // A hash has its shared names among the compressed bytes.
+        if bytes.len() >= plain.allocated() && self.limits.compress != Compress::Always {
+            return None;
+        }
         let is_long = plain.allocated() > LONG_BYTES;
         self.stats.compression_input += plain.allocated() as u64;
         database.make_alarm_exact(key);

@@ -280,10 +280,10 @@ impl<'a> ShardContext<'a> {
         self.shard.seed
     }
 
-    /// The rules for a new hash of the selected database.
+    /// The rules for a new hash.
     pub fn hash_rules(&mut self) -> Rules<'_> {
         let due_by = self.due_by();
-        self.shard.hash_rules(self.db, due_by)
+        self.shard.hash_rules(due_by)
     }
 
     /// The log entries of the running command, see [`ShardLog`].

@@ -137,7 +137,7 @@ impl<'s, T: Collection> Guard<'s, T> {
         self.mark_changed();
         // SAFETY: see the invariant of `value`. Parameters and shapes are not part of any entry.
         let value = unsafe { self.value.as_mut() };
-        (value, self.shard.hash_rules(self.db, self.due_by))
+        (value, self.shard.hash_rules(self.due_by))
     }
 
     /// The collection for changes, with the log entries of the running command.

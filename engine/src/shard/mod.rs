@@ -51,8 +51,9 @@ use crate::order::ShardId;
 use crate::random::Random;
 use crate::shard::tiering::Tier;
 use crate::time::UnixMillis;
+use crate::value::Value;
 use crate::value::collection::Variant;
-use crate::value::hash::Rules;
+use crate::value::hash::{Rules, Shapes};
 use crate::value::string::shared::SharedBytes;
 use databases::Databases;
 use eviction::{Eviction, Ledger};
@@ -77,6 +78,8 @@ const MOST_WARNINGS: usize = 64;
 pub struct Shard {
     databases: Databases,
     seed: HashSeed,
+    /// The field names that its new hashes can share.
+    shapes: Shapes,
     /// Parameters for commands; replaced as a whole when the configuration changes.
     pub limits: Limits,
     /// Counters for INFO.
@@ -170,6 +173,7 @@ impl Shard {
         Shard {
             databases: Databases::new((0..limits.databases).map(|_| Database::new(seed))),
             seed,
+            shapes: Shapes::default(),
             limits,
             stats: ShardStats::default(),
             meter: Meter::default(),
@@ -260,7 +264,11 @@ impl Shard {
 
     /// The sum of [`Database::overhead`].
     pub fn database_overhead(&self) -> usize {
-        self.databases.in_use().map(Database::overhead).sum()
+        self.databases
+            .in_use()
+            .map(Database::overhead)
+            .sum::<usize>()
+            + self.shapes.allocated()
     }
 
     /// See [`Database::has_expiring_fields`]; true if it holds for any database.
@@ -303,14 +311,21 @@ impl Shard {
         &mut self.databases[db.0 as usize]
     }
 
-    /// The rules for new fields and new hashes of a database. Fields that expire at `now` or before count as absent.
+    /// The rules for new fields and new hashes. Fields that expire at `now` or before count as absent.
     #[inline]
-    pub fn hash_rules(&mut self, db: DbIndex, now: UnixMillis) -> Rules<'_> {
+    pub fn hash_rules(&mut self, now: UnixMillis) -> Rules<'_> {
         Rules {
             now,
             limits: &self.limits.values,
             seed: self.seed,
-            shapes: Some(self.databases[db.0 as usize].shapes()),
+            shapes: Some(&mut self.shapes),
+        }
+    }
+
+    /// Lets a hash that returns from the tier share its names again.
+    fn share_names(&mut self, value: &mut Value) {
+        if let Value::Hash(hash) = value {
+            hash.share_names(&mut self.shapes, self.seed);
         }
     }
 

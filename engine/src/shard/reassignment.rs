@@ -89,6 +89,7 @@ impl Shard {
             owned_slots: _,
             // These are the core's own.
             seed: _,
+            shapes: _,
             related_keys: _,
             shared_reply: _,
             left_out: _,

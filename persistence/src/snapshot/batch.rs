@@ -2,7 +2,6 @@
 
 use engine::key::partition::Partition;
 use engine::search::schema::Catalog;
-use engine::shard::DbIndex;
 use engine::shard::Shard;
 use engine::shard::access;
 use engine::time::UnixMillis;
@@ -211,7 +210,7 @@ impl Batch {
             return Ok(Loaded::Expired);
         }
         let limits = shard.limits;
-        let mut maker = Maker::from(shard.hash_rules(DbIndex(item.db), due_by));
+        let mut maker = Maker::from(shard.hash_rules(due_by));
         let read = || match partial {
             Some(value) => parts::finish(value, item.layout, reader, &maker),
             None => values::read(item.layout, reader, &mut maker),

@@ -187,8 +187,7 @@ fn expire(
     };
     hash.keep_fields(names.iter());
     let (mut done, now) = (Vec::with_capacity(names.len()), hash.due_by());
-    let (fields, mut rules) = hash.with_hash_rules();
-    fields.change_all(names.iter(), &mut rules, |name, found| {
+    hash.change_all(names.iter(), now, |name, found| {
         let (outcome, fate) = match found {
             None => (Outcome::Missing, Fate::Stays),
             Some((_, present)) if !condition.allows(present, at) => (Outcome::Refused, Fate::Stays),

@@ -83,8 +83,7 @@ fn hgetex(
     reply.array(names.len());
     hash.keep_fields(names.iter());
     let (mut done, now) = (Vec::with_capacity(names.len()), hash.due_by());
-    let (fields, mut rules) = hash.with_hash_rules();
-    fields.change_all(names.iter(), &mut rules, |name, found| {
+    hash.change_all(names.iter(), now, |name, found| {
         reply_field(reply, found.map(|(value, _)| value));
         let fate = match (change, found) {
             (Change::Persist, Some((_, Some(_)))) => Fate::Expires(None),

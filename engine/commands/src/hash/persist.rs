@@ -49,9 +49,8 @@ fn hpersist(
         return Ok(());
     };
     hash.keep_fields(names.iter());
-    let mut changed = Vec::new();
-    let (fields, mut rules) = hash.with_hash_rules();
-    fields.change_all(names.iter(), &mut rules, |name, found| {
+    let (mut changed, now) = (Vec::new(), hash.due_by());
+    hash.change_all(names.iter(), now, |name, found| {
         let (outcome, fate) = match found {
             None => (MISSING, Fate::Stays),
             Some((_, None)) => (HAD_NONE, Fate::Stays),

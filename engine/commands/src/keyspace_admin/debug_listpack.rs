@@ -51,7 +51,7 @@ fn show(
 fn listpack(value: ValueRef<'_>) -> Option<Cow<'_, Listpack>> {
     match value {
         ValueRef::List(list) => list.listpack().map(Cow::Borrowed),
-        ValueRef::Hash(hash) => hash.listpack(),
+        ValueRef::Hash(hash) => hash.listpack().map(Cow::Owned),
         ValueRef::Set(set) => set.listpack().map(Cow::Borrowed),
         ValueRef::SortedSet(set) => set.listpack().map(Cow::Borrowed),
         ValueRef::String(_)

@@ -43,7 +43,6 @@ use crate::memory::Allocated;
 use crate::table::bare_table::below;
 use crate::time::UnixMillis;
 use crate::value::collection::Collection;
-use crate::value::hash::Shapes;
 use crate::value::{NewValue, Value};
 
 const _: () = assert!((Slot::COUNT as usize).is_multiple_of(chunk::SLOTS));
@@ -96,8 +95,6 @@ pub struct Database {
     /// Large and cold values of deleted or overwritten keys, for [`Database::take_discarded`].
     discarded: Vec<Discarded>,
     cold: cold::ColdKeys,
-    /// The field names that its hashes share.
-    shapes: Shapes,
 }
 
 impl Database {
@@ -121,7 +118,6 @@ impl Database {
             since_sweep: 0,
             field_wheel: FieldWheel::new(partitioning),
             discarded: Vec::new(),
-            shapes: Shapes::default(),
             cold: Default::default(),
         }
     }
@@ -256,12 +252,6 @@ impl Database {
         access: u32,
     ) -> bool {
         self.put_with(key, value, |_| expiry, |_| access)
-    }
-
-    /// The field names that new hashes of this database can share.
-    #[inline]
-    pub fn shapes(&mut self) -> &mut Shapes {
-        &mut self.shapes
     }
 
     /// Like [`Database::put`], but computes expiry and access clock from those of the existing entry, if there is one.

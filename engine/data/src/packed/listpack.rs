@@ -22,7 +22,6 @@ mod search;
 mod validate;
 
 pub use backlens::{Backlens, has_room_for_ambiguous, is_ambiguous};
-pub(crate) use search::MANY_SEARCHES;
 pub use search::{Finder, searches_to_prepare};
 
 use super::element::{self, Element, backlen_size, unpack_backlen};

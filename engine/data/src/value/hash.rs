@@ -1,14 +1,15 @@
 //! A hash: fields with values, some of which expire.
 //!
 //! There are three forms. A small hash is one allocation, without the names that it shares with other hashes (`packed`). After a
-//! field was given an expiry it is a listpack of triples (`timed`). Large hashes are tables (`field_table`). A hash gets the encoding
-//! "hashtable" by the rules of `hash-max-listpack-entries` and `hash-max-listpack-value`, and keeps it. But it stays packed with a few long
-//! values, as a table would take several times its memory.
+//! field was given an expiry it has the expiries beside that (`timed`). Large hashes are tables (`field_table`). A hash gets the
+//! encoding "hashtable" by the rules of `hash-max-listpack-entries` and `hash-max-listpack-value`, and keeps it. But it stays small with
+//! a few long values, as a table would take several times its memory.
 //!
 //! Invariant: a read at the time `now` returns no field whose expiry is at or before `now`. Expired fields stay in
 //! memory until [`Hash::expire_some`] removes them. Meanwhile they are hidden, and setting such a field counts as
 //! adding a new one.
 
+mod candidates;
 mod expiries;
 mod field;
 mod field_table;
@@ -23,8 +24,6 @@ mod shapes;
 mod sharing_tests;
 mod stored;
 mod timed;
-
-use std::borrow::Cow;
 
 use super::collection::Collection;
 use crate::defrag::Mover;
@@ -43,12 +42,9 @@ use crate::value::Encoding;
 use field::{Field, FieldRef};
 use field_table::FieldTable;
 pub use many::{Fate, Found};
-use packed::{Added, Packed, Pairs};
+use packed::{Added, Packed};
 pub use shapes::Shapes;
 use timed::{Timed, Triples};
-
-/// A field in a listpack has three elements, and each takes at most ten bytes more than its text.
-const FIELD_FRAME_BYTES: usize = 30;
 
 /// True if a hash with the encoding "hashtable" stays packed with this number of fields and bytes. The allocator's rounding of the one
 /// block then costs less than a table, and a search or a copy is still brief.
@@ -87,7 +83,7 @@ pub struct Rules<'a> {
     pub limits: &'a Limits,
     /// The server's seed, so that a scan survives the replacement of the hash.
     pub seed: HashSeed,
-    /// Those of the hash's database. Without them, a hash stores its new names itself.
+    /// Those of the hash's shard. Without them, a hash stores its new names itself.
     pub shapes: Option<&'a mut Shapes>,
 }
 
@@ -132,7 +128,7 @@ impl Hash {
     #[inline]
     pub fn get(&self, name: &[u8], now: UnixMillis) -> Option<Text<'_>> {
         match &self.form {
-            Form::Packed(packed) => packed.get(name),
+            Form::Packed(packed) => packed.get(name).map(|(_, value)| value),
             _ => self.get_timed(name, now).map(|(value, _)| value),
         }
     }
@@ -140,8 +136,8 @@ impl Hash {
     /// Returns the value of a field and its expiry, if it has one.
     pub fn get_timed(&self, name: &[u8], now: UnixMillis) -> Found<'_> {
         let found = match &self.form {
-            Form::Packed(packed) => packed.get(name).map(|value| (value, None)),
-            Form::Timed(timed) => timed.get(name).map(|(value, at)| (value.into(), at)),
+            Form::Packed(packed) => packed.get(name).map(|(_, value)| (value, None)),
+            Form::Timed(timed) => timed.get(name),
             Form::Table(table) => {
                 let field = table.get(name);
                 field.map(|field| (Text::Bytes(field.value()), field.expiry()))
@@ -174,7 +170,7 @@ impl Hash {
         for (name, value) in pairs {
             self.set_field(name, value, expiry, rules, &mut added);
         }
-        if let (Form::Packed(packed), Some(shapes)) = (&mut self.form, &mut rules.shapes) {
+        if let (Some(packed), Some(shapes)) = (self.packed_mut(), &mut rules.shapes) {
             packed.share_added(added, shapes, rules.seed);
         }
         added.fields
@@ -192,21 +188,18 @@ impl Hash {
         self.prepare(name, value, expiry, rules);
         let former = added.fields;
         match &mut self.form {
-            Form::Packed(packed) => {
-                packed.set(name, value, added);
-                if packed.is_wide() && !suits_wide(packed.len(), packed.bytes().len()) {
-                    self.grow(rules.seed);
-                }
-            }
-            Form::Timed(timed) => {
-                added.fields += usize::from(timed.set(name, value, expiry, rules.now));
-            }
+            Form::Packed(packed) => _ = packed.set(name, value, added),
+            Form::Timed(timed) => timed.set(name, value, expiry, rules.now, added),
             Form::Table(table) => {
                 added.fields += usize::from(table.set(name, value, expiry, rules.now));
                 return;
             }
         }
-        if added.fields > former {
+        let is_too_wide =
+            |packed: &Packed| packed.is_wide() && !suits_wide(packed.len(), packed.bytes().len());
+        if self.packed().is_some_and(is_too_wide) {
+            self.grow(rules.seed);
+        } else if added.fields > former {
             self.expect(self.len(), rules);
         }
     }
@@ -214,43 +207,54 @@ impl Hash {
     /// Converts the hash to the form that a change requires.
     #[inline]
     fn prepare(&mut self, name: &[u8], value: &[u8], expiry: NewExpiry, rules: &Rules<'_>) {
-        let is_long = name.len().max(value.len()) as u64 > rules.limits.hash_max_listpack_value;
+        let Some(packed) = self.packed_mut() else {
+            return;
+        };
         let bytes = name.len() + value.len();
-        let fits = match &mut self.form {
-            Form::Packed(packed) if is_long => {
-                packed.set_wide(true);
-                suits_wide(packed.len() + 1, bytes)
-            }
-            Form::Packed(packed) => {
-                Packed::can_hold(packed.len() + 1, packed.bytes().len() + bytes)
-            }
-            Form::Timed(timed) => !is_long && timed.pack.would_fit(bytes + FIELD_FRAME_BYTES),
-            Form::Table(_) => return,
+        let fits = if name.len().max(value.len()) as u64 > rules.limits.hash_max_listpack_value {
+            packed.set_wide(true);
+            suits_wide(packed.len() + 1, bytes)
+        } else {
+            Packed::can_hold(packed.len() + 1, packed.bytes().len() + bytes)
         };
         if !fits {
             self.grow(rules.seed);
         } else if matches!(expiry, NewExpiry::At(_)) {
-            self.make_timed(rules.seed);
+            self.make_timed();
+        }
+    }
+
+    /// The names and values, unless the hash is a table.
+    #[inline(always)]
+    fn packed(&self) -> Option<&Packed> {
+        match &self.form {
+            Form::Packed(packed) => Some(packed),
+            Form::Timed(timed) => Some(&timed.packed),
+            Form::Table(_) => None,
+        }
+    }
+
+    /// As [`Hash::packed`], for changes that keep the order of the fields.
+    #[inline(always)]
+    fn packed_mut(&mut self) -> Option<&mut Packed> {
+        match &mut self.form {
+            Form::Packed(packed) => Some(packed),
+            Form::Timed(timed) => Some(&mut timed.packed),
+            Form::Table(_) => None,
         }
     }
 
     /// Sets or clears the expiry of a field. Returns true if the field exists.
-    pub fn set_expiry(
-        &mut self,
-        name: &[u8],
-        expiry: Option<UnixMillis>,
-        rules: &Rules<'_>,
-    ) -> bool {
-        let Rules { now, seed, .. } = *rules;
-        if self.get(name, now).is_none() {
+    pub fn set_expiry(&mut self, name: &[u8], expiry: Option<UnixMillis>, now: UnixMillis) -> bool {
+        if !matches!(self.form, Form::Timed(_)) && self.get(name, now).is_none() {
             return false;
         }
         if expiry.is_some() {
-            self.make_timed(seed);
+            self.make_timed();
         }
         match &mut self.form {
             Form::Packed(_) => true,
-            Form::Timed(timed) => timed.set_expiry(name, expiry),
+            Form::Timed(timed) => timed.set_expiry(name, expiry, now),
             Form::Table(table) => table.set_expiry(name, expiry),
         }
     }
@@ -266,12 +270,20 @@ impl Hash {
 
     /// Iterates over the fields that exist at `now`, in no particular order.
     pub fn iter(&self, now: UnixMillis) -> Fields<'_> {
-        let walk = match &self.form {
-            Form::Packed(packed) => Walk::Packed(packed.iter()),
-            Form::Timed(timed) => Walk::Timed(timed.iter()),
+        Fields {
+            walk: self.walk(),
+            now,
+        }
+    }
+
+    /// Iterates over all fields with their expiries, including expired fields.
+    #[inline]
+    fn walk(&self) -> Walk<'_> {
+        match &self.form {
+            Form::Packed(packed) => Walk::Small(Triples::of(packed)),
+            Form::Timed(timed) => Walk::Small(timed.iter()),
             Form::Table(table) => Walk::Table(table.iter()),
-        };
-        Fields { walk, now }
+        }
     }
 
     /// Visits all fields with their expiries, including expired fields.
@@ -279,17 +291,8 @@ impl Hash {
         &self,
         visit: &mut dyn FnMut(Element<'_>, Element<'_>, Option<UnixMillis>),
     ) {
-        match &self.form {
-            Form::Packed(packed) => packed.iter().for_each(|(name, value)| {
-                name.with_element(|name| value.with_element(|value| visit(name, value, None)))
-            }),
-            Form::Timed(timed) => timed
-                .iter()
-                .for_each(|(name, value, expiry)| visit(name, value, expiry)),
-            Form::Table(table) => table.iter().for_each(|field| {
-                let (name, value) = pair(field);
-                visit(name, value, field.expiry());
-            }),
+        for (name, value, expiry) in self.walk() {
+            name.with_element(|name| value.with_element(|value| visit(name, value, expiry)));
         }
     }
 
@@ -330,7 +333,7 @@ impl Hash {
             let mut tries = (0..TRIES).map_while(|_| table.random(random));
             let alive = tries.find(|field| is_alive(field.expiry(), now));
             if alive.is_some() {
-                return alive.map(pair).map(texts);
+                return alive.map(|field| (Text::Bytes(field.name()), Text::Bytes(field.value())));
             }
         }
         let live = self.live_len(now) as u64;
@@ -394,58 +397,56 @@ impl Hash {
     }
 
     /// Returns the listpack that Redis would have. It contains triples if the encoding is "listpackex", else pairs.
-    pub fn listpack(&self) -> Option<Cow<'_, Listpack>> {
-        match &self.form {
-            Form::Packed(packed) if !packed.is_wide() => Some(Cow::Owned(packed.to_listpack())),
-            Form::Timed(timed) => Some(Cow::Borrowed(&timed.pack)),
-            Form::Packed(_) | Form::Table(_) => None,
+    pub fn listpack(&self) -> Option<Listpack> {
+        /// The most bytes that an integer takes in a listpack.
+        const EXPIRY_BYTES: usize = 10;
+        let packed = self.packed().filter(|packed| !packed.is_wide())?;
+        let is_timed = matches!(self.form, Form::Timed(_));
+        let expiry_bytes = usize::from(is_timed) * packed.len() * EXPIRY_BYTES;
+        let mut pack = Listpack::with_capacity(packed.listpack_bytes() + expiry_bytes);
+        for (name, value, expiry) in self.walk() {
+            // A shape has the names that are integers as their digits.
+            name.with_element(|name| pack.push_back(name.normalized()));
+            value.with_element(|value| pack.push_back(value));
+            if is_timed {
+                pack.push_back(expiry.map_or(0, |at| at.0));
+            }
         }
+        Some(pack)
     }
 
     /// True if the hash has a [listpack](Hash::listpack) that [is ambiguous](Listpack::is_ambiguous).
     pub fn is_ambiguous(&self) -> bool {
-        match &self.form {
-            Form::Packed(packed) => {
-                has_room_for_ambiguous(packed.bytes().len())
-                    && (packed.iter())
-                        .any(|(name, value)| is_ambiguous(name.len()) || is_ambiguous(value.len()))
-            }
-            Form::Timed(timed) => timed.pack.is_ambiguous(),
-            Form::Table(_) => false,
-        }
+        self.packed().is_some_and(|packed| {
+            has_room_for_ambiguous(packed.bytes().len())
+                && (packed.iter())
+                    .any(|(name, value)| is_ambiguous(name.len()) || is_ambiguous(value.len()))
+        })
     }
 
-    /// The bytes in which the fields are stored, unless the hash is a table. They show whether compression would pay.
+    /// The bytes in which names and values are stored, unless the hash is a table. They show whether compression would pay.
     pub fn packed_bytes(&self) -> Option<&[u8]> {
-        match &self.form {
-            Form::Packed(packed) => Some(packed.bytes()),
-            Form::Timed(timed) => Some(timed.pack.bytes()),
-            Form::Table(_) => None,
-        }
+        self.packed().map(Packed::bytes)
     }
 
     /// The hash's part of the memory of the names that it shares, in bytes. It changes with other hashes, so
     /// [`Collection::allocated`] leaves it out.
     pub fn shared_bytes(&self) -> usize {
-        match &self.form {
-            Form::Packed(packed) => packed.share_of_shape(),
-            Form::Timed(_) | Form::Table(_) => 0,
-        }
+        self.packed().map_or(0, Packed::share_of_shape)
     }
 
     /// Lets a hash that was made without [`Rules::shapes`] share its names.
-    pub(crate) fn share_names(&mut self, shapes: &mut Shapes, seed: HashSeed) {
-        if let Form::Packed(packed) = &mut self.form {
+    pub fn share_names(&mut self, shapes: &mut Shapes, seed: HashSeed) {
+        if let Some(packed) = self.packed_mut().filter(|packed| packed.has_own_names()) {
             packed.share(shapes, seed);
         }
     }
 
-    /// Converts the hash to a form that can hold expiries.
-    fn make_timed(&mut self, seed: HashSeed) {
-        match &self.form {
-            Form::Packed(packed) if packed.is_wide() => self.grow(seed),
-            Form::Packed(packed) => self.form = Form::Timed(ThinBox::new(Timed::of(packed))),
-            Form::Timed(_) | Form::Table(_) => {}
+    /// Converts a small hash to the form that can hold expiries.
+    fn make_timed(&mut self) {
+        if let Form::Packed(packed) = &mut self.form {
+            let packed = std::mem::replace(packed, Packed::new());
+            self.form = Form::Timed(ThinBox::new(Timed::new(packed, [].into_iter())));
         }
     }
 
@@ -480,14 +481,14 @@ impl Collection for Hash {
     fn len(&self) -> usize {
         match &self.form {
             Form::Packed(packed) => packed.len(),
-            Form::Timed(timed) => timed.len(),
+            Form::Timed(timed) => timed.packed.len(),
             Form::Table(table) => table.len(),
         }
     }
 
     fn encoding(&self) -> Encoding {
         match &self.form {
-            Form::Packed(packed) if packed.is_wide() => Encoding::Hashtable,
+            _ if self.packed().is_some_and(Packed::is_wide) => Encoding::Hashtable,
             Form::Packed(_) => Encoding::Listpack,
             Form::Timed(_) => Encoding::ListpackEx,
             Form::Table(_) => Encoding::Hashtable,
@@ -497,7 +498,7 @@ impl Collection for Hash {
     fn allocated(&self) -> usize {
         match &self.form {
             Form::Packed(packed) => packed.allocated(),
-            Form::Timed(timed) => size_class(size_of::<Timed>()) + timed.pack.allocated(),
+            Form::Timed(timed) => timed.allocated(),
             Form::Table(table) => size_class(size_of::<FieldTable>()) + table.allocated(),
         }
     }
@@ -526,7 +527,8 @@ impl Collection for Hash {
             }
             Form::Timed(timed) => {
                 timed.defrag_box(mover);
-                timed.pack.defrag(mover)
+                timed.defrag(mover);
+                0
             }
             Form::Table(table) => {
                 if cursor == 0 {
@@ -561,21 +563,10 @@ fn pair(field: FieldRef<'_>) -> (Element<'_>, Element<'_>) {
     (Element::Bytes(field.name()), Element::Bytes(field.value()))
 }
 
-#[inline]
-fn texts<'a>((name, value): (Element<'a>, Element<'a>)) -> (Text<'a>, Text<'a>) {
-    (name.into(), value.into())
-}
-
 /// Iterator over the fields of a hash.
 pub struct Fields<'a> {
     walk: Walk<'a>,
     now: UnixMillis,
-}
-
-enum Walk<'a> {
-    Packed(Pairs<'a>),
-    Timed(Triples<'a>),
-    Table(iter::Iter<'a, Field>),
 }
 
 impl<'a> Iterator for Fields<'a> {
@@ -583,16 +574,31 @@ impl<'a> Iterator for Fields<'a> {
 
     #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
-        let now = self.now;
-        match &mut self.walk {
-            Walk::Packed(pairs) => pairs.next(),
-            Walk::Timed(triples) => triples
-                .find(|(.., expiry)| is_alive(*expiry, now))
-                .map(|(name, value, _)| texts((name, value))),
-            Walk::Table(fields) => fields
-                .find(|field| is_alive(field.expiry(), now))
-                .map(pair)
-                .map(texts),
+        loop {
+            let (name, value, expiry) = self.walk.next()?;
+            if is_alive(expiry, self.now) {
+                return Some((name, value));
+            }
+        }
+    }
+}
+
+enum Walk<'a> {
+    Small(Triples<'a>),
+    Table(iter::Iter<'a, Field>),
+}
+
+impl<'a> Iterator for Walk<'a> {
+    type Item = (Text<'a>, Text<'a>, Option<UnixMillis>);
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Self::Item> {
+        match self {
+            Walk::Small(triples) => triples.next(),
+            Walk::Table(fields) => fields.next().map(|field| {
+                let (name, value) = (Text::Bytes(field.name()), Text::Bytes(field.value()));
+                (name, value, field.expiry())
+            }),
         }
     }
 }

@@ -47,6 +47,8 @@ pub struct Ledger {
     totals: OwnLine<Totals>,
     /// The search indexes, which belong to no shard, and count their memory themselves.
     pub indexes: std::sync::Arc<search::Registry>,
+    /// Bytes of the field names that hashes share. These belong to no shard either.
+    pub(super) shape_bytes: std::sync::Arc<AtomicU64>,
     /// Bytes of garbage in all shards, beyond their budgets.
     pub(super) garbage: AtomicU64,
     /// Number of shards that have left expired keys for their next tick.
@@ -77,6 +79,7 @@ impl Ledger {
             reserve,
             totals: OwnLine::default(),
             indexes: Default::default(),
+            shape_bytes: Default::default(),
             script_bytes: AtomicU64::new(0),
             withheld: AtomicU64::new(0),
             holds_writers: AtomicBool::new(false),
@@ -108,10 +111,16 @@ impl Ledger {
         self.reserve + self.script_bytes.load(Relaxed)
     }
 
-    /// Memory of all keys, values and their tables in bytes, as the shards have published it, and of the search indexes.
+    /// Memory of all keys, values and their tables in bytes, as the shards have published it, and of what they share.
     #[inline]
     pub fn data_bytes(&self) -> u64 {
-        self.totals.sums.bytes.load(Relaxed) + self.indexes.bytes()
+        self.totals.sums.bytes.load(Relaxed) + self.shared_bytes()
+    }
+
+    /// Bytes of the search indexes and of shared field names.
+    #[inline]
+    fn shared_bytes(&self) -> u64 {
+        self.indexes.bytes() + self.shape_bytes.load(Relaxed)
     }
 
     pub(super) fn protected_bytes(&self) -> u64 {
@@ -134,7 +143,7 @@ impl Ledger {
     /// [`Ledger::used`] without the growth of unfinished transactions.
     #[inline]
     pub(super) fn settled(&self) -> u64 {
-        self.fixed_bytes() + self.totals.sums.settled_bytes.load(Relaxed) + self.indexes.bytes()
+        self.fixed_bytes() + self.totals.sums.settled_bytes.load(Relaxed) + self.shared_bytes()
     }
 
     /// Makes eviction keep the data this many bytes below `maxmemory`.

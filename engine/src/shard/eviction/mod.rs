@@ -43,6 +43,7 @@ use crate::memory::Allocated;
 use crate::order::ShardId;
 use crate::random::GOLDEN_STEP;
 use crate::time::UnixMillis;
+use crate::value::hash::Shapes;
 use adaptive::{Evidence, Worth};
 use ledger::Figures;
 use unsettled::Unsettled;
@@ -213,6 +214,7 @@ impl Shard {
     /// Makes this shard, which is still empty, the shard `me` of a server with this ledger.
     pub fn join_ledger(&mut self, ledger: Arc<Ledger>, me: ShardId) {
         self.indexes.registry = ledger.indexes.clone();
+        self.shapes = Shapes::charged_to(ledger.shape_bytes.clone());
         self.eviction = Eviction::new(ledger, me);
     }
 
@@ -424,6 +426,7 @@ impl Shard {
     /// Publishes the exact figures of this shard. Called periodically and for reports.
     pub fn publish_memory(&mut self) {
         self.eviction.empty_turns = 0;
+        self.shapes.fit_to(self.data_bytes() as usize);
         self.publish();
     }
 

@@ -137,9 +137,12 @@ impl Shard {
                     .ok_or_else(|| UNREADABLE.line().into()),
             );
         }
-        let Some(Fetched { serial, value }) = fetched else {
+        let Some(Fetched { serial, mut value }) = fetched else {
             return;
         };
+        if fetch.promotes {
+            self.share_names(&mut value);
+        }
         let key = Key::new(&fetch.key, self.seed);
         match self
             .by_serial(extent.partition, serial)
@@ -206,7 +209,8 @@ impl Shard {
     ) -> Result<(), CommandError> {
         if self.database(db).cold_len() > 0 {
             let key = Key::new(key, self.seed);
-            if let Some(value) = self.read_blocking(db, key)? {
+            if let Some(mut value) = self.read_blocking(db, key)? {
+                self.share_names(&mut value);
                 self.database_mut(db).promote(key, value, now);
                 self.collect_discarded(db);
             }

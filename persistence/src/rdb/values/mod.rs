@@ -38,7 +38,7 @@ pub struct Maker<'a> {
     pub seed: HashSeed,
     /// Current time.
     pub now: UnixMillis,
-    /// The field names that hashes can share, if the database of the values is at hand.
+    /// The field names that hashes can share, if the shard of the values is at hand.
     pub shapes: Option<&'a mut Shapes>,
 }
 

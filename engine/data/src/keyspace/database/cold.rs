@@ -160,7 +160,6 @@ impl Database {
         if let Value::Hash(hash) = &mut value {
             // The wheel still has a position that was not due yet.
             hash.set_alarm(alarm.filter(|at| *at > now));
-            hash.share_names(&mut self.shapes, self.seed);
         }
         self.cold.discard(entry.entry(), &mut self.discarded);
         entry.replace(

@@ -302,7 +302,6 @@ impl Database {
             + size_of_val(sums.series.values())
             + sums.sizes.overhead()
             + sums.large.overhead()
-            + self.shapes.allocated()
             + self.bytes.census().map_or(0, Census::overhead)
             + (self.wheel.len().min(2 * self.expiring) - self.counted_positions()) * POSITION_BYTES
             + self.wheel.overhead()

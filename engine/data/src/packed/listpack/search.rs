@@ -10,7 +10,7 @@ use crate::packed::element::{self, Element, Wanted};
 use crate::vector::Vectors;
 
 /// Number of searches from which hashing all elements once is cheaper than comparing them each time.
-pub(crate) const MANY_SEARCHES: usize = 8;
+const MANY_SEARCHES: usize = 8;
 
 /// Number of elements up to which a plain search is as fast as any other.
 const FEW_ELEMENTS: u16 = 16;

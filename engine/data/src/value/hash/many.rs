@@ -7,9 +7,8 @@ use foldhash::{HashMap, HashMapExt};
 
 use super::packed::Packed;
 use super::stored::pack_distinct;
-use super::timed::{Timed, as_expiry};
+use super::timed::Timed;
 use super::{Form, Hash, NewExpiry, Rules, is_alive, suits_wide};
-use crate::packed::listpack::MANY_SEARCHES;
 use crate::packed::text::Text;
 use crate::thin::ThinBox;
 use crate::time::UnixMillis;
@@ -18,8 +17,8 @@ use crate::value::collection::Collection;
 /// The value and the expiry of a field, if it exists.
 pub type Found<'a> = Option<(Text<'a>, Option<UnixMillis>)>;
 
-/// Number of searches in a packed hash from which hashing all names once is cheaper.
-const MANY_PACKED_SEARCHES: usize = 2 * MANY_SEARCHES;
+/// Number of searches in a small hash from which hashing all names once is cheaper.
+const MANY_SEARCHES: usize = 16;
 
 /// The change that a command makes to an existing hash field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,24 +38,18 @@ impl Hash {
         searches: usize,
         now: UnixMillis,
     ) -> impl FnMut(&[u8]) -> Found<'a> {
-        let (mut finder, mut values) = (None, None);
-        match &self.form {
-            Form::Timed(timed) => finder = Some(timed.pack.finder(searches, 2)),
-            Form::Packed(packed) if searches.min(packed.len()) > MANY_PACKED_SEARCHES => {
-                values = Some(HashMap::from_iter(packed.iter()));
-            }
-            Form::Packed(_) | Form::Table(_) => {}
-        }
-        move |name| {
-            if let Some(values) = &values {
-                return value_in(values, name).map(|value| (value, None));
-            }
-            let Some(finder) = &mut finder else {
-                return self.get_timed(name, now);
-            };
-            let mut parts = finder.after(name)?;
-            let (value, expiry) = (parts.next()?, as_expiry(parts.next()?));
-            is_alive(expiry, now).then_some((value.into(), expiry))
+        let is_indexed = !self.is_table() && searches.min(self.len()) > MANY_SEARCHES;
+        let index = is_indexed.then(|| {
+            let mut index = HashMap::with_capacity(self.len());
+            index.extend(
+                self.walk()
+                    .map(|(name, value, expiry)| (name, (value, expiry))),
+            );
+            index
+        });
+        move |name| match &index {
+            Some(index) => found_in(index, name).filter(|(_, expiry)| is_alive(*expiry, now)),
+            None => self.get_timed(name, now),
         }
     }
 
@@ -70,7 +63,7 @@ impl Hash {
     ) -> usize {
         let is_new =
             matches!(&self.form, Form::Packed(packed) if packed.len() == 0 && !packed.is_wide());
-        if is_new && !matches!(expiry, NewExpiry::At(_)) && self.fill(pairs.clone(), rules) {
+        if is_new && pairs.len() > 0 && self.fill(pairs.clone(), expiry.over(None), rules) {
             return pairs.len();
         }
         if !self.is_worth_unpacking(pairs.len()) || !self.has_room_for(pairs.clone(), rules) {
@@ -80,8 +73,11 @@ impl Hash {
         let added = pairs
             .filter(|(name, value)| unpacked.set(name, value, expiry, rules.now))
             .count();
-        self.form = unpacked.pack(self.alarm(), rules);
+        self.form = unpacked.pack(self);
         if added > 0 {
+            if let Some(shapes) = &mut rules.shapes {
+                self.share_names(shapes, rules.seed);
+            }
             self.expect(self.len(), rules);
         }
         added
@@ -91,6 +87,7 @@ impl Hash {
     fn fill<'n>(
         &mut self,
         pairs: impl ExactSizeIterator<Item = (&'n [u8], &'n [u8])> + Clone,
+        expiry: Option<UnixMillis>,
         rules: &mut Rules<'_>,
     ) -> bool {
         let (longest, bytes) = lengths(pairs.clone());
@@ -103,7 +100,13 @@ impl Hash {
             return false;
         };
         packed.set_wide(is_wide);
-        self.form = Form::Packed(packed);
+        self.form = match expiry {
+            None => Form::Packed(packed),
+            Some(at) => {
+                let expiries = std::iter::repeat_n(at, packed.len());
+                Form::Timed(ThinBox::new(Timed::new(packed, expiries)))
+            }
+        };
         true
     }
 
@@ -111,15 +114,14 @@ impl Hash {
     pub fn change_all<'n>(
         &mut self,
         names: impl ExactSizeIterator<Item = &'n [u8]>,
-        rules: &mut Rules<'_>,
+        now: UnixMillis,
         mut decide: impl FnMut(&'n [u8], Found<'_>) -> Fate,
     ) {
-        let now = rules.now;
         if !self.is_worth_unpacking(names.len()) {
             return names.for_each(|name| match decide(name, self.get_timed(name, now)) {
                 Fate::Stays => {}
                 Fate::Removed => _ = self.remove(name, now),
-                Fate::Expires(expiry) => _ = self.set_expiry(name, expiry, rules),
+                Fate::Expires(expiry) => _ = self.set_expiry(name, expiry, now),
             });
         }
         let mut unpacked = Unpacked::new(self, 0);
@@ -128,21 +130,15 @@ impl Hash {
             has_changed |= unpacked.change(name, now, |found| decide(name, found));
         }
         if has_changed {
-            self.form = unpacked.pack(self.alarm(), rules);
+            self.form = unpacked.pack(self);
         }
     }
 
     #[inline]
     fn is_worth_unpacking(&self, names: usize) -> bool {
-        match &self.form {
-            // Setting an expiry takes several searches, and setting a value one.
-            Form::Timed(_) => names >= MANY_SEARCHES / 2,
-            // A wide hash has few fields.
-            Form::Packed(packed) => {
-                names >= MANY_PACKED_SEARCHES + packed.len() / 16 && !packed.is_wide()
-            }
-            Form::Table(_) => false,
-        }
+        // A wide hash has few fields.
+        (self.packed())
+            .is_some_and(|packed| names >= MANY_SEARCHES + packed.len() / 16 && !packed.is_wide())
     }
 
     /// True if neither the number nor the sizes of these fields alone require a table.
@@ -161,8 +157,11 @@ impl Hash {
 }
 
 /// Looks up a name that lives shorter than the map.
-fn value_in<'a: 'n, 'n>(values: &HashMap<Text<'n>, Text<'a>>, name: &'n [u8]) -> Option<Text<'a>> {
-    values.get(&Text::Bytes(name)).copied()
+fn found_in<'a: 'n, 'n>(
+    index: &HashMap<Text<'n>, (Text<'a>, Option<UnixMillis>)>,
+    name: &'n [u8],
+) -> Found<'a> {
+    index.get(&Text::Bytes(name)).copied()
 }
 
 /// Returns the greatest and the total length of names and values.
@@ -205,8 +204,7 @@ impl<'a> Unpacked<'a> {
             is_timed: matches!(hash.form, Form::Timed(_)),
             turn: hash.len(),
         };
-        let mut add = |name, value, expiry| {
-            let turn = unpacked.fields.len();
+        for (turn, (name, value, expiry)) in hash.walk().enumerate() {
             unpacked.by_name.insert(name, turn);
             unpacked.fields.push(Field {
                 name,
@@ -215,14 +213,6 @@ impl<'a> Unpacked<'a> {
                 turn,
                 is_removed: false,
             });
-        };
-        match &hash.form {
-            Form::Packed(packed) => packed
-                .iter()
-                .for_each(|(name, value)| add(name, value, None)),
-            Form::Timed(timed) => (timed.iter())
-                .for_each(|(name, value, expiry)| add(name.into(), value.into(), expiry)),
-            Form::Table(_) => unreachable!("a table is not unpacked"),
         }
         unpacked
     }
@@ -281,22 +271,22 @@ impl<'a> Unpacked<'a> {
         }
     }
 
-    fn pack(mut self, alarm: Option<UnixMillis>, rules: &mut Rules<'_>) -> Form {
+    /// Packs the fields with the shape and the alarm of the hash from which they were taken.
+    fn pack(mut self, former: &Hash) -> Form {
         self.fields.retain(|field| !field.is_removed);
-        if !self.is_timed {
-            let pairs = self.fields.iter().map(|field| (field.name, field.value));
-            let bytes = pairs
-                .clone()
-                .map(|(name, value)| name.len() + value.len())
-                .sum();
-            let names = self.fields.iter().map(|field| field.name);
-            let shape = (rules.shapes.as_mut()).and_then(|shapes| shapes.find(names, rules.seed));
-            return Form::Packed(Packed::of(pairs, bytes, shape).0);
+        if self.is_timed {
+            let order = |field: &Field<'_>| (field.expiry.is_none(), field.expiry, field.turn);
+            self.fields.sort_unstable_by_key(order);
         }
-        self.fields
-            .sort_unstable_by_key(|field| (field.expiry.map_or(i64::MAX, |at| at.0), field.turn));
-        let fields = (self.fields.iter()).map(|field| (field.name, field.value, field.expiry));
-        Form::Timed(ThinBox::new(Timed::of_sorted(fields, alarm)))
+        let pairs = self.fields.iter().map(|field| (field.name, field.value));
+        let packed = former.packed().expect("a table is not unpacked");
+        let packed = packed.with_fields(pairs);
+        if !self.is_timed {
+            return Form::Packed(packed);
+        }
+        let mut timed = Timed::new(packed, self.fields.iter().map_while(|field| field.expiry));
+        timed.alarm = former.alarm();
+        Form::Timed(ThinBox::new(timed))
     }
 }
 
@@ -326,9 +316,9 @@ mod tests {
                     prop_assert_eq!(together.set_all(pairs, expiry, rules), added);
                 } else {
                     let fate = [Fate::Stays, Fate::Removed, Fate::Expires(None), Fate::Expires(Some(at))][kind - 3];
-                    together.change_all(names.clone(), &mut Rules { now, limits: &limits, seed: HashSeed(1), shapes: None }, |name, found| {
+                    together.change_all(names.clone(), now, |name, found| {
                         assert_eq!(found, singly.get_timed(name, now));
-                        singly.change_all([name].into_iter(), rules, |_, _| fate);
+                        singly.change_all([name].into_iter(), now, |_, _| fate);
                         fate
                     });
                 }

@@ -73,8 +73,34 @@ impl Model {
     }
 }
 
-fn run(steps: Vec<Step>, limits: &Limits) -> Result<(), TestCaseError> {
-    let (mut hash, mut model) = (Hash::default(), Model::default());
+/// Returns a hash without fields whose shape has the first `shared` names.
+fn with_shape(shared: u8, limits: &Limits) -> Hash {
+    let names = Vec::from_iter((0..shared).map(name));
+    let mut shapes = Shapes::default();
+    let mut hash = Hash::default();
+    for _ in 0..100 {
+        let mut rules = Rules {
+            now: UnixMillis(0),
+            limits,
+            seed: HashSeed(1),
+            shapes: Some(&mut shapes),
+        };
+        let mut next = Hash::default();
+        next.set_all(
+            names.iter().map(|name| (&name[..], &b""[..])),
+            NewExpiry::Clear,
+            &mut rules,
+        );
+        hash = next;
+    }
+    names
+        .iter()
+        .for_each(|name| assert!(hash.remove(name, UnixMillis(0))));
+    hash
+}
+
+fn run(steps: Vec<Step>, shared: u8, limits: &Limits) -> Result<(), TestCaseError> {
+    let (mut hash, mut model) = (with_shape(shared, limits), Model::default());
     for step in steps {
         let mut rules = Rules {
             now: model.now,
@@ -102,7 +128,7 @@ fn run(steps: Vec<Step>, limits: &Limits) -> Result<(), TestCaseError> {
             Step::SetExpiry(number, at) => {
                 let (name, at) = (name(number), at.map(UnixMillis));
                 let is_there = model.get(&name).is_some();
-                prop_assert_eq!(hash.set_expiry(&name, at, &rules), is_there);
+                prop_assert_eq!(hash.set_expiry(&name, at, model.now), is_there);
                 if is_there && let Some(field) = model.fields.get_mut(&name) {
                     field.1 = at;
                 }
@@ -152,6 +178,17 @@ fn check(hash: &Hash, model: &Model) -> Result<(), TestCaseError> {
     prop_assert_eq!(seen.len(), model.live());
     if let Some(pack) = hash.listpack() {
         prop_assert!(Listpack::from_bytes(pack.bytes().to_vec()).is_some());
+        let mut rules = Rules {
+            now,
+            limits: &Limits::default(),
+            seed: HashSeed(1),
+            shapes: None,
+        };
+        let loaded = match hash.encoding() {
+            Encoding::ListpackEx => Hash::from_timed_listpack(pack.clone(), &mut rules),
+            _ => Hash::from_listpack(pack.clone(), &mut rules),
+        };
+        prop_assert_eq!(loaded.and_then(|loaded| loaded.listpack()), Some(pack));
     }
     Ok(())
 }
@@ -172,8 +209,9 @@ proptest! {
         steps in proptest::collection::vec(step(), 1..120),
         entries in prop_oneof![Just(0), Just(8), Just(30), Just(512)],
         value in prop_oneof![Just(16), Just(64), Just(2000)],
+        shared in prop_oneof![Just(0), Just(8), Just(45_u8)],
     ) {
-        run(steps, &limits(entries, value))?;
+        run(steps, shared, &limits(entries, value))?;
     }
 }
 

@@ -1,35 +1,38 @@
-//! Small hash without expiries: all fields in one allocation, in the order in which they were added. Its names are in a
+//! The fields of a small hash: all in one allocation, in the order in which they were added or moved. Its names are in a
 //! [`Shape`] if other hashes have them, too. [`fields`] describes the bytes.
 
 mod block;
 mod fields;
 
+use std::cmp::Ordering;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::shape::Shape;
 use super::shapes::Shapes;
 use crate::defrag::Mover;
-use crate::packed::listpack::Listpack;
 use crate::packed::text::{MAX_FRAME_BYTES, Stored, Text, stored_size};
 use crate::table::HashSeed;
 use crate::vector::Vectors;
 use block::{Block, HAS_OWN_NAMES, IS_WIDE};
 pub(super) use fields::Pairs;
-use fields::{Cursor, NO_INDEX, Name, OWN, reference};
+use fields::{Cursor, NO_INDEX, Name, OWN, Reference, reference};
 
 /// The most bytes that a field takes beyond its name and its value.
 const FIELD_FRAME_BYTES: usize = 1 + 2 * MAX_FRAME_BYTES;
 
-/// Small hash without expiries.
+/// The names and values of a small hash.
 #[derive(Clone)]
 pub(super) struct Packed(Block);
 
-/// Offsets of a field.
+/// The position of a field among all, and its offsets.
 struct Place {
+    position: usize,
     start: usize,
     value: usize,
-    name: Name,
+    /// The index that the next field need not state.
+    implied: usize,
 }
 
 /// What a search knows when it has not found a name.
@@ -137,10 +140,11 @@ impl Packed {
         }
     }
 
+    /// Returns the position of a field and its value.
     #[inline]
-    pub(super) fn get(&self, name: &[u8]) -> Option<Text<'_>> {
+    pub(super) fn get(&self, name: &[u8]) -> Option<(usize, Text<'_>)> {
         let place = self.find(name).ok()?;
-        Some(Text::read(&self.bytes()[place.value..]).0)
+        Some((place.position, Text::read(&self.bytes()[place.value..]).0))
     }
 
     #[inline]
@@ -171,6 +175,7 @@ impl Packed {
     ) -> Result<Place, Missing> {
         let mut cursor = Cursor::new(self.bytes());
         let mut own_names = 0;
+        let mut position = 0;
         loop {
             let start = cursor.at;
             let Some(name) = cursor.pass_name() else {
@@ -183,8 +188,14 @@ impl Packed {
             };
             if is_wanted(name) {
                 let value = cursor.at;
-                return Ok(Place { start, value, name });
+                return Ok(Place {
+                    position,
+                    start,
+                    value,
+                    implied: cursor.implied,
+                });
             }
+            position += 1;
             own_names += usize::from(matches!(name, Name::Own(_)));
             cursor.pass_text();
         }
@@ -193,12 +204,17 @@ impl Packed {
     fn find_without_shape(&self, name: &Stored<'_>) -> Result<Place, Missing> {
         let mut cursor = Cursor::new(self.bytes());
         if !self.is_known_to_lack(name) {
-            while cursor.at < cursor.bytes.len() {
+            for position in 0..self.len() {
                 let start = cursor.at;
                 cursor.pass_text();
                 if name.begins(&cursor.bytes[start..]) {
-                    let (value, name) = (cursor.at, Name::Own(start));
-                    return Ok(Place { start, value, name });
+                    let value = cursor.at;
+                    return Ok(Place {
+                        position,
+                        start,
+                        value,
+                        implied: cursor.implied,
+                    });
                 }
                 cursor.pass_text();
             }
@@ -222,16 +238,24 @@ impl Packed {
             && !Vectors::best().may_contain(self.bytes(), name.body())
     }
 
-    /// Sets a field. A new one is appended, and counted in `added`. Invariant: the hash [can hold](Packed::can_hold) it.
+    /// Sets a field, and returns its position. A new one is appended, and counted in `added`. Invariant: the hash [can hold](Packed::can_hold) it.
     #[inline]
-    pub(super) fn set(&mut self, name: &[u8], value: &[u8], added: &mut Added) {
+    pub(super) fn set(&mut self, name: &[u8], value: &[u8], added: &mut Added) -> usize {
         let value = Text::Bytes(value).stored();
         match self.find(name) {
-            Ok(Place { value: at, .. }) => {
+            Ok(Place {
+                position,
+                value: at,
+                ..
+            }) => {
                 let end = at + stored_size(&self.bytes()[at..]);
                 value.write(self.0.splice(at..end, value.size()));
+                position
             }
-            Err(missing) => self.append(name, &value, &missing, added),
+            Err(missing) => {
+                self.append(name, &value, &missing, added);
+                self.len() - 1
+            }
         }
     }
 
@@ -266,22 +290,69 @@ impl Packed {
         let Ok(place) = self.find(name) else {
             return false;
         };
-        let bytes = self.bytes();
-        let end = place.value + stored_size(&bytes[place.value..]);
-        let reference = match place.name {
-            // The next field has relied on this one for its name.
-            Name::Shared(index) if bytes.get(end).is_some_and(|tag| *tag < OWN) => {
-                reference(index + 1, NO_INDEX)
-            }
-            _ => Default::default(),
-        };
-        (self.0.splice(place.start..end, reference.len())).copy_from_slice(&reference);
-        self.0.set_count(self.0.count() - 1);
-        if matches!(place.name, Name::Own(_)) && self.0.has(HAS_OWN_NAMES) {
+        let mut end = Cursor::new(self.bytes());
+        (end.at, end.implied) = (place.value, place.implied);
+        end.pass_text();
+        self.cut(place.start..end.at, end.reference(), 1);
+        true
+    }
+
+    /// Removes `count` fields from the position `first` on.
+    pub(super) fn remove_fields(&mut self, first: usize, count: usize) {
+        let start = self.advanced(first, Cursor::new(self.bytes()));
+        let end = self.advanced(count, start.clone());
+        self.cut(start.at..end.at, end.reference(), count);
+    }
+
+    /// Removes the bytes of `count` fields. The next field gets `reference`, as it may have relied on them for its name.
+    fn cut(&mut self, bytes: Range<usize>, reference: Reference, count: usize) {
+        let reference = self.0.shape().map_or_else(Reference::new, |_| reference);
+        (self.0.splice(bytes, reference.len())).copy_from_slice(&reference);
+        self.0.set_count(self.0.count() - count as u16);
+        if self.0.has(HAS_OWN_NAMES) {
             let own = self.find_with_shape(None, |name| matches!(name, Name::Own(_)));
             self.0.set(HAS_OWN_NAMES, own.is_ok());
         }
-        true
+    }
+
+    /// Gives the field at the position `from` the position `to`.
+    pub(super) fn move_field(&mut self, from: usize, to: usize) {
+        // Two neighboring runs of fields change places.
+        let (first, first_len, second_len) = match from.cmp(&to) {
+            Ordering::Less => (from, 1, to - from),
+            Ordering::Equal => return,
+            Ordering::Greater => (to, from - to, 1),
+        };
+        let start = self.advanced(first, Cursor::new(self.bytes()));
+        let middle = self.advanced(first_len, start.clone());
+        let end = self.advanced(second_len, middle.clone());
+        let seams = [start, middle, end].map(|cursor| (cursor.at, cursor.reference()));
+        // The field after each seam gets another predecessor, so it has to state its name.
+        let mut inserted = 0;
+        let [start, middle, end] = seams.map(|(at, reference)| {
+            let at = at + inserted;
+            if self.0.shape().is_some() {
+                (self.0.splice(at..at, reference.len())).copy_from_slice(&reference);
+                inserted += reference.len();
+            }
+            at
+        });
+        (self.0.splice(start..end, end - start)).rotate_left(middle - start);
+    }
+
+    /// Advances a cursor at the start of a field by `fields` fields.
+    #[inline]
+    fn advanced<'a>(&self, fields: usize, mut cursor: Cursor<'a>) -> Cursor<'a> {
+        let has_shape = self.0.shape().is_some();
+        for _ in 0..fields {
+            if has_shape {
+                cursor.pass_name();
+            } else {
+                cursor.pass_text();
+            }
+            cursor.pass_text();
+        }
+        cursor
     }
 
     /// Looks for a shape if that is worth a pass over all names: when the number of stored names has reached a power of two, and
@@ -310,16 +381,23 @@ impl Packed {
         *self = shared;
     }
 
-    /// Returns the names and values as Redis packs them.
-    pub(super) fn to_listpack(&self) -> Listpack {
-        let names = self.0.shape().map_or(0, Shape::name_bytes);
-        let mut pack = Listpack::with_capacity(names + 2 * self.bytes().len() + 4 * self.len());
-        for (name, value) in self.iter() {
-            // A shape has the names that are integers as their digits.
-            name.with_element(|name| pack.push_back(name.normalized()));
-            value.with_element(|value| pack.push_back(value));
-        }
-        pack
+    /// Returns a hash with other fields, and the shape of this one. Invariant: the names are distinct, and a hash can hold the pairs.
+    pub(super) fn with_fields<'t>(
+        &self,
+        pairs: impl ExactSizeIterator<Item = (Text<'t>, Text<'t>)> + Clone,
+    ) -> Packed {
+        let bytes = pairs.clone().map(|(_, value)| value.len()).sum::<usize>() + self.bytes().len();
+        Packed::of(pairs, bytes, self.0.with_shape(Arc::clone)).0
+    }
+
+    /// True if the hash stores any of its names itself.
+    pub(super) fn has_own_names(&self) -> bool {
+        self.0.shape().is_none() || self.0.has(HAS_OWN_NAMES)
+    }
+
+    /// About the bytes that its names and values take in a listpack.
+    pub(super) fn listpack_bytes(&self) -> usize {
+        self.0.shape().map_or(0, Shape::name_bytes) + 2 * self.bytes().len() + 4 * self.len()
     }
 
     /// Memory in bytes, without the shape.

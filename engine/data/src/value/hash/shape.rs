@@ -1,5 +1,9 @@
 //! A list of field names that many hashes share, so that each stores only its values.
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
 use foldhash::{HashSet, HashSetExt};
 
 use crate::packed::text::Text;
@@ -11,6 +15,8 @@ pub(super) struct Shape {
     names: Box<[Name]>,
     /// The characters of all names.
     bytes: Box<[u8]>,
+    /// A sum of bytes that includes those of this shape.
+    account: Arc<AtomicU64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +31,10 @@ impl Shape {
     pub(super) const MAX_NAMES: usize = 2048;
 
     /// Returns None if a name occurs twice, or if the names are too many or too long.
-    pub(super) fn of<'n>(texts: impl ExactSizeIterator<Item = Text<'n>>) -> Option<Shape> {
+    pub(super) fn of<'n>(
+        texts: impl ExactSizeIterator<Item = Text<'n>>,
+        account: &Arc<AtomicU64>,
+    ) -> Option<Shape> {
         if texts.len() > Shape::MAX_NAMES {
             return None;
         }
@@ -43,10 +52,13 @@ impl Shape {
                 bytes.extend_from_slice(name);
             });
         }
-        Some(Shape {
+        let shape = Shape {
             names: names.into(),
             bytes: bytes.into(),
-        })
+            account: account.clone(),
+        };
+        account.fetch_add(shape.allocated() as u64, Relaxed);
+        Some(shape)
     }
 
     /// Returns the name at `index`, if there are so many.
@@ -79,6 +91,12 @@ impl Shape {
         size_class(size_of::<(Shape, [usize; 2])>())
             + size_class(size_of_val(&*self.names))
             + size_class(self.bytes.len())
+    }
+}
+
+impl Drop for Shape {
+    fn drop(&mut self) {
+        self.account.fetch_sub(self.allocated() as u64, Relaxed);
     }
 }
 

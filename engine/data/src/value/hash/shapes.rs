@@ -1,34 +1,27 @@
-//! Finds the sets of field names that repeat among the hashes of a database, and gives each its [`Shape`].
+//! Finds the sets of field names that repeat among the hashes of a shard, and gives each its [`Shape`].
 //!
 //! A set of names is known by its fingerprint, which does not depend on their order. Two sets with one fingerprint do no harm: a hash
 //! stores the names that its shape lacks. Nothing here keeps a shape alive, and a hash keeps its shape when it moves to another
-//! database or core. So no cache line is written by all cores.
+//! core. So no cache line is written by all cores.
 
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 
 use hashbrown::HashTable;
 
+use super::candidates::Candidates;
 use super::shape::Shape;
 use crate::packed::text::Text;
 use crate::table::hash::{HashSeed, hash};
 
-/// Bytes that the names of a set must have taken in hashes before the set gets a shape. Even if no later hash has these names, the
-/// shape then adds only a few percent.
-const MIN_REPEATED_BYTES: usize = 4096;
-/// Number of hashes that must have had a set of names, however long these are.
-const MIN_REPEATS: usize = 8;
-/// Number of sets without a shape that are counted at a time.
-const CANDIDATES: usize = 1024;
-/// Number of hashes after which the counting begins. A database with fewer would pay more for the counts than it could gain.
-const MIN_HASHES: u8 = 32;
-
-/// The shapes that new hashes of a database can share.
+/// The shapes that new hashes of a shard can share.
 #[derive(Debug, Default)]
 pub struct Shapes {
     known: HashTable<Known>,
-    /// By the low bits of their fingerprints. Empty until [`MIN_HASHES`] were seen.
-    candidates: Vec<Candidate>,
-    uncounted_hashes: u8,
+    candidates: Candidates,
+    /// The bytes of all shapes of the server. No hash's size includes them.
+    account: Arc<AtomicU64>,
 }
 
 #[derive(Debug)]
@@ -37,17 +30,27 @@ struct Known {
     shape: Weak<Shape>,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-struct Candidate {
-    /// The high bits of its fingerprint.
-    check: u16,
-    repeats: u16,
-}
-
 impl Shapes {
-    /// Memory in bytes, without the shapes, which count for their hashes.
+    /// Each shape adds its bytes to `account` for as long as it lives.
+    pub fn charged_to(account: Arc<AtomicU64>) -> Shapes {
+        Shapes {
+            account,
+            ..Shapes::default()
+        }
+    }
+
+    /// Memory in bytes, without the shapes.
     pub fn allocated(&self) -> usize {
-        self.known.allocation_size() + size_of_val(&*self.candidates)
+        self.known.allocation_size() + self.candidates.allocated()
+    }
+
+    /// Frees what is too large for a shard with so many bytes of data. To be called periodically.
+    pub fn fit_to(&mut self, data_bytes: usize) {
+        self.candidates.fit_to(data_bytes);
+        // A living shape has more bytes than entries here.
+        if self.known.len() as u64 > self.account.load(Relaxed) {
+            self.forget_dead();
+        }
     }
 
     /// Returns the shape for a hash with these names, if enough hashes have had them.
@@ -62,10 +65,10 @@ impl Shapes {
         if let Some(shape) = known.and_then(|known| known.shape.upgrade()) {
             return Some(shape);
         }
-        if !self.count(fingerprint, bytes) {
+        if !self.candidates.count(fingerprint, bytes) {
             return None;
         }
-        let shape = Arc::new(Shape::of(names)?);
+        let shape = Arc::new(Shape::of(names, &self.account)?);
         self.enter(fingerprint, &shape);
         Some(shape)
     }
@@ -79,54 +82,34 @@ impl Shapes {
         }
     }
 
-    /// Counts a hash whose names take `bytes`. Returns true if they are worth a shape now.
-    fn count(&mut self, fingerprint: u64, bytes: usize) -> bool {
-        if self.candidates.is_empty() {
-            self.uncounted_hashes += 1;
-            if self.uncounted_hashes < MIN_HASHES {
-                return false;
-            }
-            self.candidates = vec![Candidate::default(); CANDIDATES];
-        }
-        let candidate = &mut self.candidates[fingerprint as usize % CANDIDATES];
-        let check = (fingerprint >> 48) as u16;
-        if candidate.check != check && candidate.repeats > 1 {
-            // Names that never repeat must not erase the count of a frequent set at once.
-            candidate.repeats -= 1;
-            return false;
-        }
-        let repeats = if candidate.check == check {
-            candidate.repeats.saturating_add(1)
-        } else {
-            1
-        };
-        let is_worth = usize::from(repeats) >= MIN_REPEATS
-            && usize::from(repeats).saturating_mul(bytes) >= MIN_REPEATED_BYTES;
-        let repeats = if is_worth { 0 } else { repeats };
-        *candidate = Candidate { check, repeats };
-        is_worth
-    }
-
     fn enter(&mut self, fingerprint: u64, shape: &Arc<Shape>) {
         let shape = Arc::downgrade(shape);
         if let Some(known) = self.known.find_mut(fingerprint, Known::has(fingerprint)) {
             known.shape = shape;
             return;
         }
-        let hash_of = |known: &Known| known.fingerprint;
         if self.known.len() == self.known.capacity() {
-            self.known.retain(|known| known.shape.strong_count() > 0);
-            // With room for as many again, the next pass over the table is far away.
-            self.known.shrink_to(2 * self.known.len(), hash_of);
-            self.known.reserve(self.known.len(), hash_of);
+            self.forget_dead();
         }
-        (self.known).insert_unique(fingerprint, Known { fingerprint, shape }, hash_of);
+        let known = Known { fingerprint, shape };
+        self.known.insert_unique(fingerprint, known, Known::hash);
+    }
+
+    fn forget_dead(&mut self) {
+        self.known.retain(|known| known.shape.strong_count() > 0);
+        // With room for as many again, the next pass over the table is far away.
+        self.known.shrink_to(2 * self.known.len(), Known::hash);
+        self.known.reserve(self.known.len(), Known::hash);
     }
 }
 
 impl Known {
     fn has(fingerprint: u64) -> impl Fn(&Known) -> bool {
         move |known| known.fingerprint == fingerprint
+    }
+
+    fn hash(&self) -> u64 {
+        self.fingerprint
     }
 }
 

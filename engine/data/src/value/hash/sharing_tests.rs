@@ -5,12 +5,15 @@ use super::*;
 use crate::packed::text::tests::any_text;
 use proptest::collection::vec;
 use proptest::prelude::*;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 type Pair = (Vec<u8>, Vec<u8>);
 
 const NOW: UnixMillis = UnixMillis(0);
 
-/// The parts of a database that its hashes need.
+/// The parts of a shard that its hashes need.
 #[derive(Default)]
 struct Home {
     limits: Limits,
@@ -122,7 +125,7 @@ proptest! {
                     hash.set(&name(number), b"", NewExpiry::Clear, &mut home.rules());
                 }
                 Step::Reload => if let Some(pack) = hash.listpack() {
-                    hash = Hash::from_listpack(pack.into_owned(), &mut home.rules()).expect("it is valid");
+                    hash = Hash::from_listpack(pack, &mut home.rules()).expect("it is valid");
                 },
             }
             prop_assume!(!hash.is_table());
@@ -135,7 +138,7 @@ proptest! {
             }
             if let Some(pack) = hash.listpack() {
                 let elements = model.iter().flat_map(|(name, value)| [&name[..], &value[..]]);
-                prop_assert_eq!(&*pack, &Listpack::of(elements.map(Element::from)));
+                prop_assert_eq!(pack, Listpack::of(elements.map(Element::from)));
             }
         }
     }
@@ -193,6 +196,62 @@ fn shapes_without_hashes_take_no_growing_memory() {
 }
 
 #[test]
+fn shapes_are_charged_while_they_live() {
+    let account = Arc::new(AtomicU64::new(0));
+    let mut home = Home {
+        shapes: Shapes::charged_to(account.clone()),
+        ..Home::default()
+    };
+    let hash = repeated(&mut home, &record(0..40));
+    assert_eq!(account.load(Relaxed), hash.shared_bytes() as u64);
+    drop(hash);
+    home.shapes.fit_to(0);
+    assert_eq!((account.load(Relaxed), home.shapes.allocated()), (0, 0));
+}
+
+#[test]
+fn writes_to_one_hash_count_as_no_repetitions() {
+    let mut home = Home::default();
+    let mut hash = Hash::default();
+    for _ in 0..20 {
+        home.set_all(&mut hash, &record(0..200));
+    }
+    assert_eq!(hash.shared_bytes(), 0);
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
+fn the_order_of_the_hashes_hardly_matters() {
+    const TENANTS: usize = 3000;
+    const EACH: usize = 20;
+    let records = Vec::from_iter((0..TENANTS).map(|tenant| record(tenant * 20..tenant * 20 + 20)));
+    let bytes = |tenant_of: fn(usize) -> usize| {
+        let mut home = Home::default();
+        let turns = 0..TENANTS * EACH;
+        let hashes = Vec::from_iter(turns.map(|turn| home.create(&records[tenant_of(turn)], 20)));
+        let sizes = hashes
+            .iter()
+            .map(|hash| hash.allocated() + hash.shared_bytes());
+        sizes.sum::<usize>() as f64
+    };
+    let ratio = bytes(|turn| turn % TENANTS) / bytes(|turn| turn / EACH);
+    assert!(ratio < 1.15, "{ratio}");
+}
+
+#[test]
+fn an_expiry_keeps_the_names_shared() {
+    let mut home = Home::default();
+    let mut hash = repeated(&mut home, &record(0..60));
+    let before = hash.allocated();
+    assert!(hash.set_expiry(b"name-0000030", Some(UnixMillis(5)), NOW));
+    assert!(hash.allocated() <= before + 64, "{}", hash.allocated());
+    assert_eq!(
+        pairs_of(&hash),
+        record([30].into_iter().chain(0..30).chain(31..60))
+    );
+}
+
+#[test]
 fn a_name_that_occurs_twice_is_noticed_despite_a_shape() {
     let mut home = Home::default();
     let twice = record((0..20).chain([7]));
@@ -219,7 +278,7 @@ fn a_hash_stays_packed_with_a_few_long_values() {
     let mut expiring = hash.clone();
     assert_eq!(set_long(&mut hash, b"second"), (Encoding::Hashtable, false));
     assert_eq!(set_long(&mut hash, b"third"), (Encoding::Hashtable, true));
-    assert!(expiring.set_expiry(b"first", Some(UnixMillis(5)), &home.rules()));
+    assert!(expiring.set_expiry(b"first", Some(UnixMillis(5)), NOW));
     assert_eq!(
         (expiring.encoding(), expiring.len()),
         (Encoding::Hashtable, 11)

@@ -10,6 +10,7 @@ use crate::packed::listpack::{self, Listpack};
 use crate::packed::text::Text;
 use crate::table::hash::HashSeed;
 use crate::thin::ThinBox;
+use crate::time::UnixMillis;
 
 impl Hash {
     /// Prepares for adding `fields` fields. Converts the hash to a table if they are too many for a listpack, even if
@@ -24,53 +25,64 @@ impl Hash {
     /// Creates a hash from a listpack of alternating names and values. Returns None if the listpack is invalid or a
     /// name occurs twice.
     pub fn from_listpack(pack: Listpack, rules: &mut Rules<'_>) -> Option<Hash> {
-        if !pack.len().is_multiple_of(2) {
-            return None;
-        }
-        let (fields, bytes) = (pack.len() / 2, pack.bytes().len());
-        let pairs = ListpackPairs {
-            elements: pack.iter(),
-            left: fields,
-        };
-        let form = if fields as u64 <= rules.limits.hash_max_listpack_entries
-            && Packed::can_hold(fields, bytes)
-        {
-            Form::Packed(pack_distinct(pairs, bytes, rules)?)
-        } else {
-            if !pack.is_distinct(2) {
-                return None;
-            }
-            let mut table = FieldTable::new(rules.seed);
-            for (name, value) in pairs {
-                name.with_bytes(|name| value.with_bytes(|value| table.add(name, value, None)));
-            }
-            Form::Table(ThinBox::new(table))
-        };
-        Some(Hash { form })
+        Hash::from_elements(&pack, false, rules)
     }
 
-    /// Creates a hash from a listpack of names, values and expiries in the format of `super::timed`. Returns None if
-    /// it is invalid.
+    /// Creates a hash from a listpack of names, values and expiries, which ascend. Fields without an expiry have 0, and come last.
+    /// Returns None if it is invalid.
     pub fn from_timed_listpack(pack: Listpack, rules: &mut Rules<'_>) -> Option<Hash> {
-        if !pack.len().is_multiple_of(3) || !pack.is_distinct(3) {
-            return None;
-        }
         let mut last = 1;
         for expiry in pack.iter().skip(2).step_by(3) {
             let at = expiry.as_int().filter(|at| *at >= 0)?;
-            let place = if at == 0 { i64::MAX } else { at };
+            // No time is as late as the place of a field without an expiry.
+            let place = if at == 0 { u64::MAX } else { at as u64 };
             if place < last {
                 return None;
             }
             last = place;
         }
-        let timed = Timed { pack, alarm: None };
-        let fields = timed.len();
-        let mut hash = Hash {
-            form: Form::Timed(ThinBox::new(timed)),
+        Hash::from_elements(&pack, true, rules)
+    }
+
+    fn from_elements(pack: &Listpack, is_timed: bool, rules: &mut Rules<'_>) -> Option<Hash> {
+        let width = 2 + usize::from(is_timed);
+        if !pack.len().is_multiple_of(width) {
+            return None;
+        }
+        let (fields, bytes) = (pack.len() / width, pack.bytes().len());
+        let pairs = ListpackPairs {
+            elements: pack.iter(),
+            left: fields,
+            is_timed,
         };
-        hash.expect(fields, rules);
-        Some(hash)
+        let times = pack
+            .iter()
+            .skip(2)
+            .step_by(3)
+            .take(if is_timed { fields } else { 0 });
+        let mut expiries = times.map_while(|at| at.as_int().filter(|at| *at != 0).map(UnixMillis));
+        if fields as u64 <= rules.limits.hash_max_listpack_entries
+            && Packed::can_hold(fields, bytes)
+        {
+            let packed = pack_distinct(pairs, bytes, rules)?;
+            let form = if is_timed {
+                Form::Timed(ThinBox::new(Timed::new(packed, expiries)))
+            } else {
+                Form::Packed(packed)
+            };
+            return Some(Hash { form });
+        }
+        if !pack.is_distinct(width) {
+            return None;
+        }
+        let mut table = FieldTable::new(rules.seed);
+        for (name, value) in pairs {
+            name.with_bytes(|name| {
+                value.with_bytes(|value| table.add(name, value, expiries.next()))
+            });
+        }
+        let form = Form::Table(ThinBox::new(table));
+        Some(Hash { form })
     }
 
     /// Seed of its table, if it has one. Cursors of HSCAN depend on it.
@@ -122,6 +134,8 @@ fn are_distinct<'t>(mut names: impl ExactSizeIterator<Item = Text<'t>> + Clone) 
 struct ListpackPairs<'a> {
     elements: listpack::Iter<'a>,
     left: usize,
+    /// True if an expiry follows each value.
+    is_timed: bool,
 }
 
 impl<'a> Iterator for ListpackPairs<'a> {
@@ -130,7 +144,11 @@ impl<'a> Iterator for ListpackPairs<'a> {
     #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         self.left = self.left.checked_sub(1)?;
-        Some((self.elements.next()?.into(), self.elements.next()?.into()))
+        let pair = (self.elements.next()?.into(), self.elements.next()?.into());
+        if self.is_timed {
+            self.elements.next();
+        }
+        Some(pair)
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
@@ -144,7 +162,6 @@ impl ExactSizeIterator for ListpackPairs<'_> {}
 mod tests {
     use super::*;
     use crate::limits::Limits;
-    use crate::time::UnixMillis;
     use crate::value::collection::Collection;
 
     fn pack(words: &[&str]) -> Listpack {

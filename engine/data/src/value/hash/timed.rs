@@ -1,177 +1,162 @@
-//! Small hash with expiring fields: a listpack of alternating names, values and expiries. Redis's "listpackex"
-//! encoding.
+//! Small hash with expiring fields: a [`Packed`] hash, and beside it the expiries of its first fields. So an expiry adds eight bytes,
+//! and the names stay shared.
 //!
-//! ```text
-//! name | value | expiry (Unix milliseconds, 0 for none) | name | value | expiry | ..
-//! ```
-//!
-//! Invariant: fields are sorted by expiry, and those without one are last. So the first field expires next, and all
-//! expired fields are at the front.
+//! Invariant: fields are sorted by expiry, and those without one are last, as in Redis's encoding "listpackex". So the first field
+//! expires next, and all expired fields are at the front.
 
-use crate::packed::element::Element;
-use crate::packed::listpack::{self, Cursor, Listpack};
+use std::fmt;
+use std::slice;
+
+use super::packed::{Added, Packed, Pairs};
+use super::{NewExpiry, is_alive};
+use crate::defrag::Mover;
 use crate::packed::text::Text;
+use crate::table::size_class::size_class;
+use crate::thin::ThinBytes;
 use crate::time::UnixMillis;
 
-use super::packed::Packed;
-use super::{FIELD_FRAME_BYTES, NewExpiry, is_alive};
+/// An expiry as it is stored, low byte first.
+type Stored = [u8; 8];
 
 /// Small hash with expiring fields.
-#[derive(Clone, Debug)]
 pub(super) struct Timed {
-    pub(super) pack: Listpack,
+    pub(super) packed: Packed,
+    /// The expiries in ascending order, followed by unused capacity.
+    expiries: ThinBytes,
+    /// Number of fields that expire.
+    expiring: u16,
     /// Scheduled check for expired fields, see [`super::Hash::alarm`].
     pub(super) alarm: Option<UnixMillis>,
 }
 
-/// Cursors of the parts of a field.
-#[derive(Clone, Copy)]
-struct Triple {
-    name: Cursor,
-    value: Cursor,
-    expiry: Cursor,
+#[inline]
+fn time_of(stored: &Stored) -> UnixMillis {
+    UnixMillis(i64::from_le_bytes(*stored))
 }
 
 impl Timed {
-    /// Converts a hash in which no field has an expiry yet.
-    pub(super) fn of(packed: &Packed) -> Timed {
-        Timed::of_sorted(packed.iter().map(|(name, value)| (name, value, None)), None)
-    }
-
-    /// Packs fields that are sorted by their expiries.
-    pub(super) fn of_sorted<'t>(
-        fields: impl Iterator<Item = (Text<'t>, Text<'t>, Option<UnixMillis>)> + Clone,
-        alarm: Option<UnixMillis>,
-    ) -> Timed {
-        let bytes = fields
-            .clone()
-            .map(|(name, value, _)| name.len() + value.len() + FIELD_FRAME_BYTES);
-        let mut pack = Listpack::with_capacity(bytes.sum());
-        for (name, value, expiry) in fields {
-            name.with_element(|name| pack.push_back(name.normalized()));
-            value.with_element(|value| pack.push_back(value.normalized()));
-            pack.push_back(expiry.map_or(0, |at| at.0));
-        }
-        // The copy has no spare capacity.
-        let pack = pack.clone();
-        Timed { pack, alarm }
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.pack.len() / 3
-    }
-
-    fn triple(&self, name: Cursor) -> Triple {
-        let behind = |at| self.pack.next(at).expect("a field has three parts");
-        let value = behind(name);
-        Triple {
-            name,
-            value,
-            expiry: behind(value),
+    /// Gives the first fields of a hash these expiries, which ascend.
+    pub(super) fn new(packed: Packed, expiries: impl Iterator<Item = UnixMillis>) -> Timed {
+        let stored = Vec::from_iter(expiries.map(|at| at.0.to_le_bytes()));
+        assert!(stored.len() <= packed.len(), "each expiry has a field");
+        Timed {
+            packed,
+            expiries: ThinBytes::new(stored.as_flattened(), 0),
+            expiring: stored.len() as u16,
+            alarm: None,
         }
     }
 
-    fn find(&self, name: &[u8]) -> Option<Triple> {
-        self.pack.find(name, 2).map(|at| self.triple(at))
+    #[inline]
+    fn expiries(&self) -> &[Stored] {
+        &self.expiries.as_chunks().0[..self.expiring.into()]
     }
 
-    fn expiry_at(&self, at: Cursor) -> Option<UnixMillis> {
-        as_expiry(self.pack.get(at))
+    /// The expiry of the field at this position.
+    #[inline]
+    fn expiry_at(&self, position: usize) -> Option<UnixMillis> {
+        self.expiries().get(position).map(time_of)
     }
 
-    pub(super) fn get(&self, name: &[u8]) -> Option<(Element<'_>, Option<UnixMillis>)> {
-        let at = self.find(name)?;
-        Some((self.pack.get(at.value), self.expiry_at(at.expiry)))
+    #[inline]
+    pub(super) fn get(&self, name: &[u8]) -> Option<(Text<'_>, Option<UnixMillis>)> {
+        let (position, value) = self.packed.get(name)?;
+        Some((value, self.expiry_at(position)))
     }
 
-    /// Sets a field. Returns true if it is new. A field that has expired at `now` counts as absent.
+    /// Sets a field, and counts it in `added` if it is new. A field that has expired at `now` counts as absent.
     pub(super) fn set(
         &mut self,
         name: &[u8],
         value: &[u8],
         expiry: NewExpiry,
         now: UnixMillis,
+        added: &mut Added,
+    ) {
+        let position = self.packed.set(name, value, added);
+        let old = self.expiry_at(position);
+        let lives = is_alive(old, now);
+        added.fields += usize::from(!lives);
+        self.set_expiry_at(position, expiry.over(old.filter(|_| lives)));
+    }
+
+    /// Sets or clears the expiry of a field. Returns true if the field exists at `now`.
+    pub(super) fn set_expiry(
+        &mut self,
+        name: &[u8],
+        expiry: Option<UnixMillis>,
+        now: UnixMillis,
     ) -> bool {
-        let Some(at) = self.find(name) else {
-            self.insert(name, value.into(), expiry.over(None));
-            return true;
-        };
-        let old = self.expiry_at(at.expiry);
-        let lives = old.is_none_or(|old| old > now);
-        let new = expiry.over(old.filter(|_| lives));
-        if old == new {
-            self.pack.replace(at.value, value);
+        let position = self.position_of(name, now);
+        position
+            .inspect(|position| self.set_expiry_at(*position, expiry))
+            .is_some()
+    }
+
+    /// The position of a field that has not expired at `now`.
+    fn position_of(&self, name: &[u8], now: UnixMillis) -> Option<usize> {
+        let (position, _) = self.packed.get(name)?;
+        is_alive(self.expiry_at(position), now).then_some(position)
+    }
+
+    /// Changes the expiry of a field, which moves behind all others with that expiry.
+    fn set_expiry_at(&mut self, position: usize, expiry: Option<UnixMillis>) {
+        let old = self.expiry_at(position);
+        if old == expiry {
+            return;
+        }
+        let mut count = usize::from(self.expiring);
+        if old.is_some() {
+            (self.expiries.as_chunks_mut::<8>().0).copy_within(position + 1..count, position);
+            count -= 1;
+        }
+        let mut destination = self.packed.len() - 1;
+        if let Some(expiry) = expiry {
+            self.resize(count + 1);
+            let all: &mut [Stored] = self.expiries.as_chunks_mut().0;
+            destination = all[..count].partition_point(|at| time_of(at) <= expiry);
+            all.copy_within(destination..count, destination + 1);
+            all[destination] = expiry.0.to_le_bytes();
         } else {
-            self.pack.remove_range(at.name, 3);
-            self.insert(name, value.into(), new);
+            self.resize(count);
         }
-        !lives
+        self.packed.move_field(position, destination);
     }
 
-    /// Inserts a new field at the position that its expiry determines.
-    fn insert(&mut self, name: &[u8], value: Element<'_>, expiry: Option<UnixMillis>) {
-        let number = expiry.map_or(0, |at| at.0);
-        match expiry.and_then(|expiry| self.first_behind(expiry)) {
-            Some(place) => {
-                self.pack.insert_before(place, number);
-                self.pack.insert_before(place, value);
-                self.pack.insert_before(place, name);
-            }
-            None => {
-                self.pack.push_back(name);
-                self.pack.push_back(value);
-                self.pack.push_back(number);
-            }
-        }
-    }
-
-    /// Returns the cursor of the first field that expires after `expiry` or never.
-    fn first_behind(&self, expiry: UnixMillis) -> Option<Cursor> {
-        let mut next = self.pack.first();
-        while let Some(name) = next {
-            let triple = self.triple(name);
-            if self.expiry_at(triple.expiry).is_none_or(|at| at > expiry) {
-                return Some(name);
-            }
-            next = self.pack.next(triple.expiry);
-        }
-        None
-    }
-
-    /// Sets or clears the expiry of a field. Returns true if the field exists.
-    pub(super) fn set_expiry(&mut self, name: &[u8], expiry: Option<UnixMillis>) -> bool {
-        let Some(at) = self.find(name) else {
-            return false;
-        };
-        if self.expiry_at(at.expiry) != expiry {
-            let value = self.pack.get(at.value).to_vec();
-            self.pack.remove_range(at.name, 3);
-            self.insert(name, value.as_slice().into(), expiry);
-        }
-        true
+    /// Sets the number of expiries, and keeps the first ones.
+    fn resize(&mut self, count: usize) {
+        self.expiring = count.try_into().expect("each expiry has a field");
+        self.expiries.resize(count * size_of::<Stored>());
     }
 
     /// Removes a field that has not expired. Returns true if it did.
     pub(super) fn remove(&mut self, name: &[u8], now: UnixMillis) -> bool {
-        let found = self.find(name);
-        let found = found.filter(|at| is_alive(self.expiry_at(at.expiry), now));
-        if let Some(at) = found {
-            self.pack.remove_range(at.name, 3);
+        let position = self.position_of(name, now);
+        position
+            .inspect(|position| self.remove_fields(*position, 1))
+            .is_some()
+    }
+
+    /// Removes `count` fields from `first` on. Invariant: all of them expire, or none.
+    fn remove_fields(&mut self, first: usize, count: usize) {
+        self.packed.remove_fields(first, count);
+        let expiring = usize::from(self.expiring);
+        if first < expiring {
+            (self.expiries.as_chunks_mut::<8>().0).copy_within(first + count..expiring, first);
+            self.resize(expiring - count);
         }
-        found.is_some()
     }
 
     /// Earliest expiry of all fields.
+    #[inline]
     pub(super) fn next_expiry(&self) -> Option<UnixMillis> {
-        let first = self.triple(self.pack.first()?);
-        self.expiry_at(first.expiry)
+        self.expiry_at(0)
     }
 
     /// Number of fields that have expired at `now`.
     pub(super) fn due(&self, now: UnixMillis) -> usize {
-        let is_due =
-            |(_, _, expiry): &(_, _, Option<UnixMillis>)| expiry.is_some_and(|at| at <= now);
-        self.iter().take_while(is_due).count()
+        let expiries = self.expiries().iter();
+        expiries.take_while(|at| time_of(at) <= now).count()
     }
 
     /// Removes up to `most` expired fields and passes their names to `gone`. Returns how many it removed.
@@ -182,34 +167,81 @@ impl Timed {
         gone: &mut dyn FnMut(&[u8]),
     ) -> usize {
         let due = self.due(now).min(most);
-        for (name, ..) in self.iter().take(due) {
+        for (name, _) in self.packed.iter().take(due) {
             name.with_bytes(&mut *gone);
         }
-        if let Some(first) = self.pack.first() {
-            self.pack.remove_range(first, due * 3);
+        if due > 0 {
+            self.remove_fields(0, due);
         }
         due
     }
 
-    /// Iterates over all fields in listpack order, including expired ones.
+    /// Iterates over all fields in their order, including expired ones.
+    #[inline]
     pub(super) fn iter(&self) -> Triples<'_> {
-        Triples(self.pack.iter())
+        Triples {
+            pairs: self.packed.iter(),
+            expiries: self.expiries().iter(),
+        }
+    }
+
+    /// Memory in bytes, with the box around it.
+    #[inline]
+    pub(super) fn allocated(&self) -> usize {
+        size_class(size_of::<Timed>()) + self.packed.allocated() + self.expiries.len()
+    }
+
+    /// Moves the bytes; see [`crate::defrag`].
+    pub(super) fn defrag(&mut self, mover: &mut Mover<'_>) {
+        self.packed.defrag(mover);
+        self.expiries.defrag(mover);
     }
 }
 
-pub(super) fn as_expiry(element: Element<'_>) -> Option<UnixMillis> {
-    element.as_int().filter(|at| *at != 0).map(UnixMillis)
+impl Clone for Timed {
+    fn clone(&self) -> Timed {
+        Timed {
+            packed: self.packed.clone(),
+            expiries: ThinBytes::new(&self.expiries, 0),
+            ..*self
+        }
+    }
 }
 
-/// Iterator over name, value and expiry of each field.
-pub(super) struct Triples<'a>(listpack::Iter<'a>);
+impl fmt::Debug for Timed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter()).finish()
+    }
+}
+
+/// Iterator over name, value and expiry of each field of a small hash.
+pub(super) struct Triples<'a> {
+    pairs: Pairs<'a>,
+    expiries: slice::Iter<'a, Stored>,
+}
+
+impl<'a> Triples<'a> {
+    /// Iterates over a hash without expiries.
+    #[inline]
+    pub(super) fn of(packed: &'a Packed) -> Triples<'a> {
+        Triples {
+            pairs: packed.iter(),
+            expiries: [].iter(),
+        }
+    }
+}
 
 impl<'a> Iterator for Triples<'a> {
-    type Item = (Element<'a>, Element<'a>, Option<UnixMillis>);
+    type Item = (Text<'a>, Text<'a>, Option<UnixMillis>);
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Self::Item> {
+        let (name, value) = self.pairs.next()?;
+        Some((name, value, self.expiries.next().map(time_of)))
+    }
 
     #[inline]
-    fn next(&mut self) -> Option<Self::Item> {
-        let (name, value) = (self.0.next()?, self.0.next()?);
-        Some((name, value, as_expiry(self.0.next()?)))
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.pairs.size_hint()
     }
 }

@@ -24,9 +24,12 @@ const _: () = assert!(FIRST_FREE_TAG <= OWN && Shape::MAX_NAMES == 256 * (NEAR -
 /// Stands for the implied index after a field with its own name.
 pub(super) const NO_INDEX: usize = usize::MAX;
 
+/// The bytes before a value that state the index of its name.
+pub(super) type Reference = ArrayVec<u8, 2>;
+
 /// Returns the bytes that give a field the name at `index`, where `implied` would be assumed without any.
 #[inline]
-pub(super) fn reference(index: usize, implied: usize) -> ArrayVec<u8, 2> {
+pub(super) fn reference(index: usize, implied: usize) -> Reference {
     let mut bytes = ArrayVec::new();
     match index {
         _ if index == implied => {}
@@ -84,6 +87,15 @@ impl<'a> Cursor<'a> {
         self.at += len;
         self.implied = index + 1;
         Some(Name::Shared(index))
+    }
+
+    /// The bytes that the field at the cursor needs in order to follow any other field, in a hash with a shape.
+    #[inline]
+    pub(super) fn reference(&self) -> Reference {
+        match self.bytes.get(self.at) {
+            Some(..OWN) => reference(self.implied, NO_INDEX),
+            _ => Reference::new(),
+        }
     }
 
     #[inline(always)]
