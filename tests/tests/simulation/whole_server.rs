@@ -86,6 +86,12 @@ fn a_second_look_takes_no_job_for_a_worker_that_has_left() {
     assert_passes(protocol::run(2_009_842));
 }
 
+/// In this run, the server reads a worker's pop only after slow commands, and after the job.
+#[test]
+fn a_worker_is_judged_from_the_moment_at_which_its_pop_is_read() {
+    assert_passes(protocol::run(2_027_625));
+}
+
 /// In this run, a slow script begins while a message is being sent.
 #[test]
 fn a_subscriber_is_not_behind_because_of_a_slow_command() {

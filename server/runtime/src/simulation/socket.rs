@@ -167,7 +167,7 @@ impl ClientSocket {
     }
 
     /// True if the server has not read all that was sent.
-    pub(super) fn has_unread_input(&self) -> bool {
+    pub fn has_unread_input(&self) -> bool {
         self.wire.waiting_input() > 0
     }
 

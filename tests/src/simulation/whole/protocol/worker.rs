@@ -103,9 +103,12 @@ pub(super) fn add_delayed_worker(scene: &mut Scene, tally: &Tally) {
         worker.send(&format!(
             "SET started 1\r\nEVAL \"return 1\" 1 report\r\n{wait}\r\nSET behind 1"
         ));
-        // Redis, too, loses a job that arrives before it has read the pop.
+        // Redis, too, loses a job that arrives before it has read the pop, which may come in a later piece than the SET.
         while producer.ask("EXISTS started") == ":0\r\n" {
             think(dice);
+        }
+        while worker.socket.has_unread_input() {
+            sleep(Duration::from_millis(1));
         }
         sleep(script_time / one_of(dice, &[2, 100]));
         worker.socket.close();
