@@ -102,7 +102,7 @@ static TABLES: Tables = {
     tables
 };
 
-/// An alphabet and a length. Invariant: the number is below [`CODES`].
+/// An alphabet and a length. Invariant: the number is below `CODES`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Code(pub(super) u8);
 

@@ -10,7 +10,7 @@
 //! 106..=229   coded bytes                   a text with a short code, see `codes`
 //! ```
 //!
-//! The tags from [`FIRST_FREE_TAG`] on are left to the collection that holds the texts.
+//! The tags from `FIRST_FREE_TAG` on are left to the collection that holds the texts.
 //!
 //! Invariant: equal texts have equal stored forms, so a search compares them without decoding.
 
