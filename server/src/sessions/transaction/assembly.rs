@@ -17,9 +17,7 @@ pub(super) enum Locks {
     AfterGates,
     Requested(Exclusive),
     Held(Exclusive),
-    /// A command is running that needs the locks itself. Commands on keys follow it, so the gates are still closed.
-    BehindGates,
-    /// All commands have run, or one is running that needs the locks itself, and no command on keys follows it.
+    /// All commands have run, or one is running that needs the locks itself.
     Released,
 }
 

@@ -114,11 +114,7 @@ impl ClientTransaction {
     pub(crate) fn locks(&self) -> Option<Exclusive> {
         match self.0.as_ref()?.assembly.as_ref()?.locks {
             Locks::Held(locks) => Some(locks),
-            Locks::Unneeded
-            | Locks::AfterGates
-            | Locks::Requested(_)
-            | Locks::BehindGates
-            | Locks::Released => None,
+            Locks::Unneeded | Locks::AfterGates | Locks::Requested(_) | Locks::Released => None,
         }
     }
 

@@ -6,8 +6,7 @@
 //!
 //! Each step begins when the one before has ended, with the user, database and protocol that the connection has by then. The locks
 //! keep other clients from the keys, and the [isolation](crate::sessions::turns) from all else. A command that changes the role of
-//! the server or loads its data needs the locks itself, so the transaction gives them up for that step. If commands on keys follow, the
-//! gates stay closed meanwhile, so that no other client's command comes between the two parts.
+//! the server or loads its data needs the locks itself, so the transaction gives them up for that step.
 //!
 //! A transaction with administrative commands first [closes the gates](crate::sessions::admitted), so that no admitted command waits
 //! behind its locks. It does not wait for a query or SCAN that has begun, as these may wait for other servers.
@@ -81,25 +80,16 @@ impl ServerCore {
         match (assembly.locks, under_locks) {
             (Locks::Held(locks), None) => {
                 let conn = connection.conn;
+                assembly.locks = Locks::Released;
                 context.unlock_everything(
                     locks,
                     |_| None,
                     move |core| core.continue_exec(conn, |_| ()),
                 );
                 end_isolation(context);
-                let rest = next.map_or(&[][..], |next| &assembly.queue[next..]);
-                if !rest.iter().all(is_session) {
-                    debug_assert!(administers(&assembly.queue), "the gates are closed");
-                    assembly.locks = Locks::BehindGates;
-                    return true;
-                }
-                assembly.locks = Locks::Released;
                 if administers(&assembly.queue) {
                     end_administration(context);
                 }
-            }
-            (Locks::BehindGates, Some(_)) => {
-                assembly.locks = request_locks(context, request(context, connection), None)
             }
             (Locks::Released, Some(_)) => {
                 assembly.locks = lock(context, request(context, connection), None, &assembly.queue)
