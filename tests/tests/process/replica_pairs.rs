@@ -438,3 +438,28 @@ fn an_idle_replica_has_all_acknowledged_writes_of_a_killed_primary() {
         assert_eq!(sum, WRITES, "round {round}");
     }
 }
+
+#[test]
+#[ignore = "starts the servers"]
+fn an_idle_replica_has_the_writes_of_scripts_that_have_replied_with_errors() {
+    const WRITES: i64 = 30;
+    const LIMITER: &str = "EVAL return{err=tostring(redis.call('incr',KEYS[1]))} 1 requests";
+    for round in 0..number("REAL_ROUNDS", 4) {
+        let primary = Server::with_options(16, &[OPTIONS, &["--serving-cores", "16"]].concat());
+        let replica = start_replica(false, &primary);
+        let mut client = connect(primary.address());
+        let mut at_replica = connect(replica.address());
+        until_linked(&mut at_replica);
+        ask(&mut client, "SET ready 1");
+        assert_eq!(ask(&mut client, "WAIT 1 0").number(), Some(1));
+        for _ in 0..WRITES {
+            assert!(ask(&mut client, LIMITER).to_string().starts_with('-'));
+        }
+        primary.kill();
+        until("the link is down", || {
+            info(&mut at_replica, "replication", "master_link_status") == "down"
+        });
+        let requests = ask(&mut at_replica, "GET requests").number();
+        assert_eq!(requests, Some(WRITES), "round {round}");
+    }
+}

@@ -10,7 +10,6 @@ use crate::replication::primary::hand_off::waits_for_hand_off;
 use crate::replication::primary::heartbeat::replicas_heard_until;
 use engine::order::LogPosition;
 use engine::ordered::OrderedSet;
-use engine::resp::elements::is_error;
 use engine::time::SteadyMillis;
 use replication::members::reign::{Fate, ReignNumber};
 use runtime::net::ConnId;
@@ -133,7 +132,7 @@ impl CoreReplication {
             let is_writer = next_writers.next_if_eq(&conn).is_some();
             match self
                 .take_mark(context, conn)
-                .or(hand_off.filter(|_| is_writer && !has_only_errors(&output)))
+                .or(hand_off.filter(|_| is_writer && !is_only_busy(&output)))
             {
                 None => {
                     outputs.push(output);
@@ -221,12 +220,18 @@ impl CoreReplication {
     }
 }
 
-/// Such output acknowledges no write. It must not wait for the hand-off, as BUSY would wait for the end of the script that causes it.
-fn has_only_errors(output: &Output) -> bool {
+/// True if the output has only refusals because of a runaway script. They must not wait for the hand-off, which waits for that script.
+/// Any other error may follow a write, as that of a script that counts a request and then rejects it.
+fn is_only_busy(output: &Output) -> bool {
+    const PREFIXES: [&[u8]; 2] = [
+        b"-BUSY Redis is busy",
+        b"-EXECABORT Transaction discarded because of: BUSY Redis is busy",
+    ];
     let Output::Send(_, bytes) = output else {
         return false;
     };
-    bytes.split_inclusive(|byte| *byte == b'\n').all(is_error)
+    let mut lines = bytes.split_inclusive(|byte| *byte == b'\n');
+    lines.all(|line| PREFIXES.iter().any(|prefix| line.starts_with(prefix)))
 }
 
 /// True if replies to writes wait for replicas while this server is a primary.
