@@ -70,6 +70,49 @@ fn an_mset_is_atomic() {
 
 #[test]
 #[ignore = "starts the server"]
+fn a_command_that_needs_all_locks_does_not_divide_its_transaction() {
+    let (writes, reads) = (Count::default(), Count::default());
+    let write = |client: &mut Client, _| {
+        writes.add();
+        for command in [
+            "MULTI",
+            "INCR first",
+            "REPLICAOF NO ONE",
+            "ROLE",
+            "INCR second",
+            "EXEC",
+        ] {
+            client.queue(command);
+        }
+        let numbers = flush(client)[5].numbers();
+        assert!(
+            numbers[0].is_some() && numbers == [numbers[0], None, None, numbers[0]],
+            "{numbers:?}"
+        );
+    };
+    let check = |reply: Reply| {
+        let numbers = reply.numbers();
+        assert!(
+            numbers.len() == 2 && numbers[0] == numbers[1],
+            "{numbers:?}"
+        );
+        reads.add();
+    };
+    let read = |client: &mut Client, _| check(ask(client, "MGET first second"));
+    let read_under_all_locks =
+        |client: &mut Client, _| check(ask(client, "SORT_RO names BY nosort GET *"));
+    at_once(
+        &[
+            &words("MSET first 0 second 0"),
+            &words("RPUSH names first second"),
+        ],
+        &[(1, &write), (2, &read), (2, &read_under_all_locks)],
+    );
+    assert!(writes.get() > 1 && reads.get() > 0);
+}
+
+#[test]
+#[ignore = "starts the server"]
 fn a_pipeline_is_never_observed_out_of_order() {
     let (numbers, reads) = (Count::default(), Count::default());
     // Pairs of keys on different shards, each written by one client. The first key is never older than the second.

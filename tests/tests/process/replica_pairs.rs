@@ -11,10 +11,10 @@ use std::net::SocketAddr;
 use std::ops::RangeBounds;
 use std::time::{Duration, Instant};
 
-use darter_tests::real::crowd::{ask, connect, number};
+use darter_tests::real::crowd::{ask, connect, flush, number};
 use darter_tests::real::replicas::{assert_same, count, follow, info, until, until_linked};
 use darter_tests::real::writers::Writers;
-use darter_tests::real::{Client, Server};
+use darter_tests::real::{Client, Reply, Server};
 
 const OPTIONS: &[&str] = &[
     "--enable-debug-command",
@@ -324,6 +324,62 @@ fn a_failover_that_is_aborted_at_once_leaves_no_pause() {
         ask(&mut client, "FAILOVER ABORT");
         assert!(ask(&mut client, "SET after 1").is_ok());
     }
+}
+
+/// Runs `commands` as one transaction, and returns their replies.
+fn transact(client: &mut Client, commands: &[&str]) -> Vec<Reply> {
+    client.queue("MULTI");
+    for command in commands {
+        client.queue(command);
+    }
+    client.queue("EXEC");
+    flush(client)[commands.len() + 1].elements().to_vec()
+}
+
+/// DEBUG RELOAD gives the replica the time to take over before the transaction ends.
+#[test]
+#[ignore = "starts processes"]
+fn a_write_that_is_queued_behind_failover_reaches_the_new_primary() {
+    let mut pair = Pair::start([false, false]);
+    let mut client = connect(pair.primary.address());
+    assert!(ask(&mut client, "DEBUG POPULATE 20000").is_ok());
+    let commands = ["INCRBY k 70", "FAILOVER", "DEBUG RELOAD", "INCRBY k 7"];
+    let ok = || Reply::Simple("OK".to_owned());
+    assert_eq!(
+        transact(&mut client, &commands),
+        [Reply::Integer(70), ok(), ok(), Reply::Integer(77)]
+    );
+    until("the replica has taken over", || {
+        info(&mut pair.at_replica, "replication", "role") == "master"
+    });
+    assert_eq!(ask(&mut pair.at_replica, "MGET k").numbers(), [Some(77)]);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn administrative_commands_stay_behind_a_change_of_the_role() {
+    let mut pair = Pair::start([false, false]);
+    let commands = ["REPLICAOF NO ONE", "ROLE", "GET k"];
+    let replies = transact(&mut pair.at_replica, &commands);
+    assert_eq!(
+        replies[1].elements()[0],
+        Reply::Bulk(Some(b"master".into()))
+    );
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_reload_drops_no_write_that_is_queued_behind_it() {
+    let server = Server::with_options(2, OPTIONS);
+    let mut client = connect(server.address());
+    assert!(ask(&mut client, "SAVE").is_ok());
+    for reload in ["DEBUG RELOAD NOSAVE", "DEBUG LOADAOF"] {
+        let replies = format!("{:?}", transact(&mut client, &[reload, "SET k 1"]));
+        assert!(replies.contains("replaces the data"), "{replies}");
+        assert_eq!(ask(&mut client, "MGET k").numbers(), [Some(1)]);
+    }
+    transact(&mut client, &["SET k 2", "DEBUG RELOAD NOSAVE"]);
+    assert_eq!(ask(&mut client, "MGET k").numbers(), [None]);
 }
 
 /// A primary that has got no reply asks again. After a refusal it would stay a primary beside its successor.

@@ -1,6 +1,7 @@
 //! A running EXEC, whose reply is assembled from those of its commands.
 
 use super::queue::QueuedCommand;
+use super::sequence::Sequence;
 use crate::pubsub::gates::is_subscription;
 use crate::scripting::restrictions::ExecRefusals;
 use engine::command::args::OwnedArgs;
@@ -38,8 +39,9 @@ pub(super) struct Assembly {
     pub(super) pieces: Vec<Option<Vec<u8>>>,
     pub(super) locks: Locks,
     pub(super) refusals: ExecRefusals,
-    /// All queued commands.
+    /// All queued commands, in the order in which they run.
     pub(super) queue: Vec<QueuedCommand>,
+    pub(super) sequence: Sequence,
     /// Number of these commands that were reported to MONITOR clients. All of them have replies.
     pub(super) shown: usize,
     /// True if EXEC began under CLIENT REPLY OFF, so that its array has no header.

@@ -2,6 +2,7 @@
 
 use super::assembly::{Assembly, Locks};
 use super::queue::QueuedCommand;
+use super::sequence::Sequence;
 use super::steps;
 use super::watch::end_watch;
 use crate::commands::call::Answered;
@@ -43,7 +44,9 @@ impl ServerCore {
         }
         let request = next_request(context, connection);
         let watching = connection.transaction.state().take_watching();
+        let mut sequence = Sequence::default();
         let locks = if queue.commands.iter().any(needs_steps) {
+            sequence = Sequence::arrange(&mut queue.commands);
             steps::lock(context, request, watching, &queue.commands)
         } else {
             admit_for_shards(context, connection, &mut queue.commands);
@@ -89,6 +92,7 @@ impl ServerCore {
             locks,
             refusals: ExecRefusals::now(context, request.caller),
             queue: queue.commands,
+            sequence,
             shown: 0,
             is_muted: connection.is_muted(),
             exec: OwnedArgs::copy(args),

@@ -1,6 +1,7 @@
 //! MULTI, EXEC and WATCH of one client, on top of the engine's transactions.
 //!
-//! Each queued command takes effect between its neighbours. EXEC chooses the cheapest way that ensures this:
+//! Each queued command takes effect between its neighbours, with the one exception of `sequence.rs`. EXEC chooses the cheapest way
+//! that ensures this:
 //!
 //! | The queue has | It runs |
 //! |---|---|
@@ -13,12 +14,14 @@ mod assembly;
 mod exec;
 mod queue;
 mod replies;
+mod sequence;
 mod steps;
 pub(crate) mod watch;
 
 use crate::sessions::Connection;
 use assembly::{Assembly, Locks};
 use engine::command::args::Args;
+use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::table::CommandId;
 use engine::order::Exclusive;
@@ -169,7 +172,19 @@ impl ClientTransaction {
         }
     }
 
-    /// The command at this position of a running EXEC.
+    /// Refuses a command that replaces the data, if it runs after commands on keys that were queued behind it. It would drop their
+    /// writes, and their reads would have missed the new data.
+    pub(crate) fn check_nothing_ran_ahead(&self) -> Result<(), CommandError> {
+        let assembly = self.0.as_ref().and_then(|state| state.assembly.as_ref());
+        if assembly.is_some_and(|assembly| assembly.sequence.is_changed()) {
+            return Err(CommandError::new(
+                "ERR This command replaces the data, so queue it after the transaction's commands on keys",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The command that a running EXEC runs in this place.
     pub(crate) fn running_command(&self, place: usize) -> Option<CommandId> {
         let assembly = self.0.as_ref()?.assembly.as_ref()?;
         assembly.queue.get(place).map(|queued| queued.command)

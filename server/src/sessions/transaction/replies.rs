@@ -165,10 +165,8 @@ impl ServerCore {
                 return;
             }
             let Some(piece) = next else {
-                let replies: Vec<_> = std::mem::take(&mut assembly.pieces)
-                    .into_iter()
-                    .flatten()
-                    .collect();
+                let replies = std::mem::take(&mut assembly.pieces).into_iter().flatten();
+                let replies = assembly.sequence.restore(replies.collect());
                 let reply = match assembly.is_muted {
                     true => replies.concat(),
                     false => joined(replies),

@@ -6,7 +6,8 @@
 //!
 //! Each step begins when the one before has ended, with the user, database and protocol that the connection has by then. The locks
 //! keep other clients from the keys, and the [isolation](crate::sessions::turns) from all else. A command that changes the role of
-//! the server or loads its data needs the locks itself, so the transaction gives them up for that step.
+//! the server or loads its data needs the locks itself, so the transaction gives them up for that step. By then all its
+//! commands on keys [have run](super::sequence).
 //!
 //! A transaction with administrative commands first [closes the gates](crate::sessions::admitted), so that no admitted command waits
 //! behind its locks. It does not wait for a query or SCAN that has begun, as these may wait for other servers.
@@ -14,15 +15,12 @@
 use super::assembly::{Assembly, Locks, administers};
 use super::exec::{admit_for_shards, is_answered_here, is_session, plan};
 use super::queue::QueuedCommand;
+use super::sequence::awaits_locks;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use crate::sessions::dispatch::next_request;
 use crate::sessions::turns::{begin_administration, end_administration, end_isolation, isolate};
-use engine::command::flags::Flags;
-use engine::command::head::Route;
-use engine::command::table::table;
-use engine::command::traits::Traits;
 use engine::order::core::{Request, Watching};
 use runtime::net::ConnId;
 
@@ -110,12 +108,4 @@ impl ServerCore {
         }
         true
     }
-}
-
-fn awaits_locks(queued: &QueuedCommand) -> bool {
-    let row = table().row(queued.command);
-    // The bus answers an order only after its earlier duties, such as a change of the role.
-    let is_order_for_bus =
-        matches!(row.route(), Route::Cluster) && row.flags.contains(Flags::ADMIN);
-    row.has(Traits::AWAITS_LOCKS) || is_order_for_bus
 }
