@@ -121,6 +121,8 @@ impl CoreReplication {
     ) -> OrderedSet<ConnId> {
         let shipped = context.process.storage.append_only.progress.reach().shipped;
         let hand_off = waits_for_hand_off(context).then_some(Awaited::HandOff);
+        let has_runaway = context.process.scripting.busy.origin().is_some();
+        let may_pass = |output: &Output| has_runaway && is_only_busy(output);
         let mut next_writers = std::mem::take(writers).into_iter().peekable();
         for output in std::mem::take(outputs) {
             let conn = output.conn();
@@ -132,7 +134,7 @@ impl CoreReplication {
             let is_writer = next_writers.next_if_eq(&conn).is_some();
             match self
                 .take_mark(context, conn)
-                .or(hand_off.filter(|_| is_writer && !is_only_busy(&output)))
+                .or(hand_off.filter(|_| is_writer && !may_pass(&output)))
             {
                 None => {
                     outputs.push(output);
