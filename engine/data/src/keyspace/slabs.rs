@@ -1,7 +1,7 @@
 //! Memory for the entries of one partition of a database, in blocks of nearly their size.
 //!
 //! The global allocator has four sizes for each power of two, which wastes up to a fifth of an entry. **Small** blocks have the exact
-//! size of their entry, and **medium** ones the next multiple of 16. A slab is one
+//! size of their entry, and **medium** ones the next multiple of 16, or of a 32nd of the power of two below. A slab is one
 //! aligned allocation that is cut into blocks of one size, so a block finds its slab by its address.
 //!
 //! ```text
@@ -24,10 +24,14 @@ use crate::table::size_class::size_class;
 
 /// Size of the largest small block in bytes. More sizes would mean more partly used slabs.
 const LARGEST_SMALL: usize = 128;
-/// Bytes by which medium sizes differ.
+/// Least number of bytes by which medium sizes differ.
 const MEDIUM_STEP: usize = 16;
-/// Size of the largest block in bytes: an entry with a string of 2 KiB and a long key.
-const LARGEST: usize = if cfg!(test) { 208 } else { 2304 };
+/// Number of medium sizes between two powers of two, at most. With finer steps, values of varied lengths would fill few slabs.
+const SIZES_PER_DOUBLING: usize = 32;
+/// Size of the largest block in bytes. Larger ones would leave too much of a slab's end unused.
+const LARGEST: usize = if cfg!(test) { 208 } else { 4096 };
+/// Number of block sizes.
+const CLASSES: usize = class_index(LARGEST) + 1;
 /// Number of keys in a partition from which small entries go into slabs. With fewer, partly used slabs would waste more than they save.
 const SMALL_FROM: usize = if cfg!(test) { 4 } else { 4096 };
 /// Bytes of a partition's entries for each medium size that has slabs. So their partly used slabs waste at most a sixteenth.
@@ -41,7 +45,7 @@ const LAYOUT: Layout = match Layout::from_size_align(SLAB, SLAB) {
     Err(_) => panic!("the size of a slab is a power of two"),
 };
 const _: () = assert!(SLAB - 1 <= u16::MAX as usize && size_of::<Slab>() + 2 * LARGEST <= SLAB);
-/// Number of requests that are refused before a size gets its first slab. A rare size is not worth one.
+/// Number of requests that are refused before a small size gets its first slab. A rare size is not worth one.
 const WAIT_FOR_FIRST: u16 = if cfg!(test) { 2 } else { 1024 };
 /// The same after one of several slabs was freed, so that an entry that comes and goes does not allocate a slab each time.
 const WAIT_AGAIN: u16 = if cfg!(test) { 1 } else { 16 };
@@ -75,7 +79,7 @@ struct Class {
 
 /// The slabs of all sizes.
 struct Classes {
-    by_size: [Class; class_index(LARGEST) + 1],
+    by_size: [Class; CLASSES],
     serves_small: Cell<bool>,
     /// Number of medium sizes that have slabs, and the most that may have them.
     medium_sizes: Cell<usize>,
@@ -99,15 +103,30 @@ impl Classes {
 pub(super) fn block_size(len: usize) -> usize {
     match len <= LARGEST_SMALL {
         true => len,
-        false => len.next_multiple_of(MEDIUM_STEP),
+        false => len.next_multiple_of(1 << step_bits(len)),
     }
+}
+
+/// The binary logarithm of the step between the medium sizes around `len`.
+#[inline(always)]
+const fn step_bits(len: usize) -> u32 {
+    (((len - 1) / SIZES_PER_DOUBLING) | MEDIUM_STEP).ilog2()
+}
+
+/// Number of requests that are refused before a size gets its first slab: those that would fill two slabs, or [`WAIT_FOR_FIRST`].
+fn wait_for_first(size: usize) -> u16 {
+    (2 * SLAB / size.max(1)).min(WAIT_FOR_FIRST.into()) as u16
 }
 
 #[inline(always)]
 const fn class_index(size: usize) -> usize {
     match size <= LARGEST_SMALL {
         true => size,
-        false => LARGEST_SMALL + (size - LARGEST_SMALL) / MEDIUM_STEP,
+        false => {
+            let doublings = (step_bits(size) - MEDIUM_STEP.ilog2()) as usize;
+            let steps = doublings * SIZES_PER_DOUBLING + (size >> step_bits(size));
+            LARGEST_SMALL + steps - LARGEST_SMALL / MEDIUM_STEP
+        }
     }
 }
 
@@ -147,8 +166,12 @@ impl Slabs {
             wait: Cell::new(WAIT_FOR_FIRST),
         };
         let classes = self.0.get_or_insert_with(|| {
+            let by_size: [Class; CLASSES] = std::array::from_fn(class);
+            for size in (MEDIUM_STEP..=LARGEST).step_by(MEDIUM_STEP).map(block_size) {
+                by_size[class_index(size)].wait.set(wait_for_first(size));
+            }
             Rc::new(Classes {
-                by_size: std::array::from_fn(class),
+                by_size,
                 serves_small: Cell::new(false),
                 medium_sizes: Cell::new(0),
                 max_medium_sizes: Cell::new(0),
@@ -197,7 +220,7 @@ fn add_slab(classes: &Rc<Classes>, size: usize) -> Option<NonNull<Slab>> {
     }
     let is_first = class.slabs.get() == 0;
     if is_first && !classes.admit(size) {
-        class.wait.set(WAIT_FOR_FIRST);
+        class.wait.set(wait_for_first(size));
         return None;
     }
     // SAFETY: the layout is not empty.
@@ -278,7 +301,7 @@ unsafe fn release(at: NonNull<Slab>, size: usize) {
         slab.classes.medium_sizes.update(|sizes| sizes - 1);
     }
     class.wait.set(match class.slabs.get() {
-        0 => WAIT_FOR_FIRST,
+        0 => wait_for_first(size),
         _ => WAIT_AGAIN,
     });
     add_unused(-(SLAB as i64));
@@ -399,6 +422,17 @@ mod tests {
             drop(slabs);
             drop(blocks);
             prop_assert_eq!(thread_unused(), 0);
+        }
+    }
+
+    #[test]
+    fn each_size_has_a_class_of_its_own_and_wastes_little() {
+        for len in 3..=8192 {
+            let (size, smaller) = (block_size(len), block_size(len - 1));
+            assert!(size >= len && size - len < MEDIUM_STEP.max(len / SIZES_PER_DOUBLING));
+            assert_eq!(block_size(size), size);
+            let steps = class_index(size) - class_index(smaller);
+            assert_eq!(steps, usize::from(size != smaller), "{len}");
         }
     }
 

@@ -15,7 +15,7 @@ use crate::value::string::long::LongString;
 use crate::value::string::shared::SHARED_FROM;
 use crate::value::{NewValue, Value};
 
-/// Length in bytes up to which a string is always stored inside its entry. Slabs have sizes for such entries.
+/// Length in bytes up to which a string is always stored inside its entry.
 const INLINE_MAX: usize = 2048;
 /// Bytes that most entries have at most beside their value.
 const USUAL_HEAD: usize = 96;
