@@ -140,10 +140,14 @@ impl Model {
                 }
             }
             1 => {
-                entry
-                    .reborrow()
-                    .into_bytes_mut(0..0)
-                    .extend_from_slice(b"more");
+                let end = known.value.len();
+                if end % 2 == 0 {
+                    let bytes = entry.reborrow().into_bytes_mut(0..0);
+                    bytes.extend_from_slice(b"more");
+                } else {
+                    let part = entry.reborrow().into_part_mut(end..end + 4);
+                    part.copy_from_slice(b"more");
+                }
                 known.value.extend_from_slice(b"more");
                 assert_eq!(entry.value().encoding().name(), "raw");
             }

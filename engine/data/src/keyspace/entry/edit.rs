@@ -165,10 +165,11 @@ impl<'a> EntryMut<'a> {
     }
 
     /// Returns a range of the string's bytes for changes, after appending zeros if it is too short.
-    /// Afterwards the string has the encoding "raw". A short one stays in its entry unless it grows.
-    pub fn into_part_mut(self, part: Range<usize>) -> &'a mut [u8] {
+    /// Afterwards the string has the encoding "raw". A short one stays in its entry.
+    pub fn into_part_mut(mut self, part: Range<usize>) -> &'a mut [u8] {
         /// A longer string grows by a sixteenth, as its spare room counts towards `maxmemory`.
         const MAX_DOUBLED_BYTES: usize = 1 << 20;
+        self.grow_in_entry(part.end);
         let entry = self.entry();
         if entry.header().kind() == Kind::InlineRaw
             && let (start, len) = entry.run_at(entry.value_at())
@@ -184,6 +185,29 @@ impl<'a> EntryMut<'a> {
         }
         bytes.resize(bytes.len().max(part.end), 0);
         &mut bytes[part]
+    }
+
+    /// Gives a string within its entry the encoding "raw" and at least `least_len` bytes, if it stays short. An allocation of its own
+    /// would double the memory of a small bitmap.
+    #[inline]
+    fn grow_in_entry(&mut self, least_len: usize) {
+        /// Length in bytes up to which a copy for each growth is about as fast as a growing vector.
+        const MAX_BYTES: usize = 256;
+        let kind = self.entry().header().kind();
+        if kind == Kind::HeapRaw || least_len > MAX_BYTES {
+            return;
+        }
+        let ValueRef::String(string) = self.value() else {
+            unreachable!("the caller has checked that the value is a string")
+        };
+        let old_len = string.len();
+        if old_len > MAX_BYTES || kind == Kind::InlineRaw && old_len >= least_len {
+            return;
+        }
+        let mut buffer = [0; MAX_BYTES];
+        string.with_bytes(|bytes| buffer[..old_len].copy_from_slice(bytes));
+        let body = Body::Raw(&buffer[..old_len.max(least_len)]);
+        self.set_body(self.expiry(), self.mark(), body, &Slabs::default());
     }
 
     /// Returns the string's bytes for changes. The caller may change those in the range `some` and append others at the
