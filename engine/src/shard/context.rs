@@ -627,7 +627,7 @@ impl<'a> ShardContext<'a> {
     pub fn read_as<T: Collection>(&mut self, key: &[u8]) -> Result<Option<&T>, CommandError> {
         match self.read_inline(key) {
             None => Ok(None),
-            Some(entry) => T::of(entry.value())
+            Some(entry) => T::of(entry.value_inline())
                 .map(Some)
                 .ok_or(CommandError::WRONG_TYPE),
         }

@@ -37,7 +37,7 @@ pub(super) fn reply_with_key(
         reply.null();
         return Ok(false);
     };
-    match entry.value() {
+    match entry.value_inline() {
         ValueRef::String(StringRef::Raw(bytes)) if bytes.len() >= SHARED_FROM => {
             match entry.shared_string().cloned() {
                 Some(string) => reply_shared(context, string, reply),

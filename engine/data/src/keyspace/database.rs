@@ -329,7 +329,7 @@ impl Database {
                 let before = entry.entry().own_bytes().wrapping_add_signed(-growth);
                 bytes.resize(key.slot(), entry.entry(), before, growth);
             }
-            bytes.reclassify(key.slot(), class, entry.entry());
+            bytes.reclassify(key.slot(), class, SizeClass::of(entry.entry()));
             self.sweep_now_and_then(expiry);
             return true;
         }

@@ -32,6 +32,7 @@ pub(super) use header::WheelMark;
 
 use super::cold::{self, Cold, Outline};
 use super::key::HashSeed;
+use super::sizes::SizeClass;
 use super::slabs::{self, Slabs};
 use crate::table::cell::{Cell, prefetch};
 use crate::table::hash::hash;
@@ -329,12 +330,20 @@ impl<'a> Entry<'a> {
     }
 
     /// True if the value is a hash in memory with fields that have expired at `now`.
-    #[inline]
+    #[inline(always)]
     pub fn has_due_fields(&self, now: UnixMillis) -> bool {
-        match self.header().kind() {
-            Kind::Hash => matches!(self.value(), ValueRef::Hash(hash) if hash.has_due(now)),
-            Kind::Compressed => self.compressed_field_expiry().is_some_and(|at| at <= now),
-            _ => false,
+        matches!(self.header().kind(), Kind::Hash | Kind::Compressed)
+            && self.next_field_expiry().is_some_and(|at| at <= now)
+    }
+
+    #[inline(never)]
+    fn next_field_expiry(&self) -> Option<UnixMillis> {
+        if self.is_compressed() {
+            return self.compressed_field_expiry();
+        }
+        match self.value_inline() {
+            ValueRef::Hash(hash) => hash.next_expiry(),
+            _ => None,
         }
     }
 
@@ -361,6 +370,23 @@ impl<'a> Entry<'a> {
             0
         };
         block_size(header, self.len()) + outside
+    }
+
+    /// Returns [`Entry::own_bytes`] and the class of the value's size. Each change in place needs both, before and after it.
+    pub(super) fn measure(&self) -> (usize, SizeClass) {
+        let header = self.header();
+        if !self.is_hot() || !header.kind().is_boxed() && header.kind() != Kind::Int {
+            return (self.own_bytes(), SizeClass::of(*self));
+        }
+        let block = block_size(header, self.value_at() + header.word_len());
+        let value = self.value_inline();
+        let outside = match value {
+            ValueRef::String(_) if header.kind() == Kind::Int => 0,
+            ValueRef::String(_) => self.outside_bytes(),
+            collection => collection.collection_bytes(),
+        };
+        debug_assert_eq!(block + outside, self.own_bytes());
+        (block + outside, SizeClass::of_value(value))
     }
 
     /// Length of the value, if it is a string whose length is in the header.

@@ -84,7 +84,12 @@ impl SizeClass {
         if !entry.is_hot() {
             return SizeClass::of_outline(entry);
         }
-        match entry.value() {
+        SizeClass::of_value(entry.value_inline())
+    }
+
+    #[inline(always)]
+    pub(super) fn of_value(value: ValueRef<'_>) -> Self {
+        match value {
             ValueRef::String(string) => SizeClass::new(SizedType::String, string.len()),
             ValueRef::List(list) => SizeClass::new(SizedType::List, list.len()),
             ValueRef::Set(set) => SizeClass::new(SizedType::Set, set.len()),

@@ -82,17 +82,17 @@ impl Sums {
 
     #[inline]
     pub(super) fn add(&mut self, slot: Slot, entry: Entry<'_>) {
-        let bytes = entry.own_bytes();
+        let (bytes, class) = entry.measure();
         self.large.added_bytes = self.large.added_bytes.wrapping_add(bytes);
         self.resize(slot, entry, 0, bytes as isize);
-        self.count(slot, SizeClass::of(entry), 1);
+        self.count(slot, class, 1);
     }
 
     #[inline]
     pub(super) fn remove(&mut self, slot: Slot, entry: Entry<'_>) {
-        let bytes = entry.own_bytes();
+        let (bytes, class) = entry.measure();
         self.resize(slot, entry, bytes, -(bytes as isize));
-        self.count(slot, SizeClass::of(entry), -1);
+        self.count(slot, class, -1);
     }
 
     #[inline(always)]
@@ -101,10 +101,9 @@ impl Sums {
         self.sizes_by_partition.at_slot(slot).change(class, by);
     }
 
-    /// Counts an entry that was in the class `before`.
+    /// Counts an entry in `class` that was in the class `before`.
     #[inline(always)]
-    pub(super) fn reclassify(&mut self, slot: Slot, before: SizeClass, entry: Entry<'_>) {
-        let class = SizeClass::of(entry);
+    pub(super) fn reclassify(&mut self, slot: Slot, before: SizeClass, class: SizeClass) {
         if class != before {
             self.change_class(slot, before, class);
         }
@@ -203,12 +202,13 @@ impl ByteCount {
     }
 
     fn settle(&mut self) {
-        if let Some((handle, slot, counted, class)) = self.borrowed {
+        if let Some((handle, slot, counted, counted_class)) = self.borrowed.take() {
             // SAFETY: as in `growth`.
             let entry = unsafe { handle.entry() };
-            self.sums.resize(slot, entry, counted, self.growth());
-            self.sums.reclassify(slot, class, entry);
-            self.borrowed = None;
+            let (bytes, class) = entry.measure();
+            let growth = bytes as isize - counted as isize;
+            self.sums.resize(slot, entry, counted, growth);
+            self.sums.reclassify(slot, counted_class, class);
         }
     }
 
@@ -221,12 +221,8 @@ impl ByteCount {
             .is_none_or(|(borrowed, ..)| borrowed != handle)
         {
             self.settled();
-            self.borrowed = Some((
-                handle,
-                slot,
-                entry.entry().own_bytes(),
-                SizeClass::of(entry.entry()),
-            ));
+            let (bytes, class) = entry.entry().measure();
+            self.borrowed = Some((handle, slot, bytes, class));
         }
         entry
     }

@@ -77,6 +77,12 @@ macro_rules! kinds {
             /// Returns the value. Invariant: it is neither cold nor compressed.
             #[inline]
             pub fn value(&self) -> ValueRef<'a> {
+                self.value_inline()
+            }
+
+            /// As [`Entry::value`], for the few functions that nearly all commands pass.
+            #[inline(always)]
+            pub fn value_inline(&self) -> ValueRef<'a> {
                 let at = self.value_at();
                 if let Some(length) = self.header().embedded_len() {
                     return ValueRef::String(StringRef::Embedded(self.bytes_at(at, length)));
