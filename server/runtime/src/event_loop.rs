@@ -20,7 +20,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// Period in which the sockets free unused memory.
-const RELEASE_PERIOD: Duration = Duration::from_millis(500);
+const RELEASE_PERIOD: Duration = Duration::from_millis(200);
 
 /// Longest time for which a core polls before it sleeps: about what a sleep and its wake-up take.
 const LONGEST_POLL: Duration = Duration::from_micros(50);
