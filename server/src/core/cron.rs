@@ -59,6 +59,7 @@ impl Cron {
 
     /// Records the memory use, and frees buffers and pages that are not in use.
     fn return_memory(&mut self, context: &mut CoreContext) {
+        context.engine.shard().fit_shapes();
         context.engine.shard().publish_memory();
         let used = context.process.threads.allocations.used(context.me());
         context.process.records.memory.saw(used as usize);

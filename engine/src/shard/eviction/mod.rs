@@ -426,8 +426,12 @@ impl Shard {
     /// Publishes the exact figures of this shard. Called periodically and for reports.
     pub fn publish_memory(&mut self) {
         self.eviction.empty_turns = 0;
-        self.shapes.fit_to(self.data_bytes() as usize);
         self.publish();
+    }
+
+    /// Frees the counts of field names that are too many for this shard's data. Called periodically.
+    pub fn fit_shapes(&mut self) {
+        self.shapes.fit_to(self.data_bytes() as usize);
     }
 
     /// Lets writers go on while the present excess is evicted. Called when the limit has changed, or has not been in force.
