@@ -167,9 +167,8 @@ impl MemberPtr {
     /// Splits the address into its low 32 and its high 16 bits. A table stores no more bits either.
     #[inline]
     pub(super) fn into_parts(self) -> (u32, u16) {
-        let address = self.0.as_ptr().expose_provenance() as u64;
-        assert!(address >> 48 == 0, "user space addresses have 48 bits");
-        (address as u32, (address >> 32) as u16)
+        let [low @ .., fifth, sixth] = crate::table::cell::short_address(self.0.as_ptr());
+        (u32::from_le_bytes(low), u16::from_le_bytes([fifth, sixth]))
     }
 
     /// Reverses [`MemberPtr::into_parts`].

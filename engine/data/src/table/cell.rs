@@ -17,11 +17,7 @@ impl Cell {
     /// Stores the address of an allocation and exposes its provenance.
     #[inline]
     pub fn of(memory: NonNull<u8>) -> Cell {
-        let address = memory.as_ptr().expose_provenance() as u64;
-        let [low @ .., 0, 0] = address.to_le_bytes() else {
-            panic!("user space addresses have 48 bits");
-        };
-        Cell(low)
+        Cell(short_address(memory.as_ptr()))
     }
 
     #[inline]
@@ -54,6 +50,15 @@ impl Cell {
     pub(super) fn prefetch(self) {
         prefetch(ptr::with_exposed_provenance(self.address()));
     }
+}
+
+/// The six bytes of an address that are in use, with the lowest first. Exposes the pointer's provenance.
+#[inline]
+pub(crate) fn short_address<T>(pointer: *const T) -> [u8; 6] {
+    let [low @ .., 0, 0] = (pointer.expose_provenance() as u64).to_le_bytes() else {
+        panic!("user space addresses have 48 bits");
+    };
+    low
 }
 
 /// Prefetches a cache line for reading.

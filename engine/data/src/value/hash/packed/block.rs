@@ -12,6 +12,7 @@ use std::ptr;
 use std::sync::Arc;
 
 use crate::defrag::Mover;
+use crate::table::cell::short_address;
 use crate::table::size_class::size_class;
 use crate::thin::ThinBytes;
 use crate::value::hash::shape::Shape;
@@ -46,11 +47,7 @@ impl Block {
         bytes.extend_from_slice(&(flags | size as u32).to_le_bytes());
         bytes.extend_from_slice(&count.to_le_bytes());
         if let Some(shape) = shape {
-            let address = Arc::into_raw(shape).expose_provenance() as u64;
-            let [low @ .., 0, 0] = address.to_le_bytes() else {
-                panic!("user space addresses have 48 bits");
-            };
-            bytes.extend_from_slice(&low);
+            bytes.extend_from_slice(&short_address(Arc::into_raw(shape)));
         }
         bytes.extend_from_slice(fields);
         Block(bytes.into())
@@ -110,8 +107,6 @@ impl Block {
     }
 
     fn resize_gap(&mut self, at: usize, old_len: usize, new_len: usize) {
-        /// Bytes of capacity that stay when a block shrinks, so that a field that comes and goes does not move it each time.
-        const SPARE_BYTES: usize = 32;
         let old_size = self.extent().end;
         let size = old_size - old_len + new_len;
         assert!(size <= MAX_BYTES, "the caller has checked the size");
@@ -122,7 +117,8 @@ impl Block {
             self.0.copy_within(at + old_len..old_size, at + new_len);
         }
         self.set_word(self.word() & !(MAX_BYTES as u32) | size as u32);
-        if new_len < old_len && size_class(size + size / 16 + SPARE_BYTES) < self.0.len() {
+        // A little capacity stays, so that a number that gains and loses a digit does not move the block each time.
+        if new_len < old_len && size_class(size + size / 32) < self.0.len() {
             self.0.resize(size);
         }
     }
