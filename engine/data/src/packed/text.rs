@@ -200,6 +200,12 @@ pub(crate) fn stored_size(bytes: &[u8]) -> usize {
     }
 }
 
+/// Number of bits that `number` needs, with its sign.
+#[inline(always)]
+pub(crate) fn signed_bits(number: i64) -> usize {
+    65 - (number ^ number >> 63).leading_zeros() as usize
+}
+
 /// Reads a signed integer of `size` bytes from the start of `bytes`.
 #[inline(always)]
 fn read_int(bytes: &[u8], size: usize) -> i64 {
@@ -226,8 +232,7 @@ impl<'a> Stored<'a> {
             self.tag = TINY_INT + number as u8;
             return;
         }
-        let bits_with_sign = 65 - (number ^ number >> 63).leading_zeros();
-        self.head_len = bits_with_sign.div_ceil(8) as usize;
+        self.head_len = signed_bits(number).div_ceil(8);
         self.head[..8].copy_from_slice(&number.to_le_bytes());
         self.tag = INT + self.head_len as u8 - 1;
     }

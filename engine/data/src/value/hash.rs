@@ -83,7 +83,7 @@ pub struct Rules<'a> {
     pub limits: &'a Limits,
     /// The server's seed, so that a scan survives the replacement of the hash.
     pub seed: HashSeed,
-    /// Those of the hash's shard. Without them, a hash stores its new names itself.
+    /// The shapes of the shard that holds the hash. Without them, a hash stores its new names itself.
     pub shapes: Option<&'a mut Shapes>,
 }
 

@@ -35,7 +35,20 @@ struct Place {
     implied: usize,
 }
 
-/// What a search knows when it has not found a name.
+impl Place {
+    /// The place of the field that begins at `start`, and whose name `cursor` has just passed.
+    #[inline(always)]
+    fn new(position: usize, start: usize, cursor: &Cursor<'_>) -> Place {
+        Place {
+            position,
+            start,
+            value: cursor.at,
+            implied: cursor.implied,
+        }
+    }
+}
+
+/// The result of a search for a name that the hash lacks. It has all that is needed to append a field with that name.
 struct Missing {
     /// The index of the name in the shape.
     index: Option<usize>,
@@ -187,13 +200,7 @@ impl Packed {
                 });
             };
             if is_wanted(name) {
-                let value = cursor.at;
-                return Ok(Place {
-                    position,
-                    start,
-                    value,
-                    implied: cursor.implied,
-                });
+                return Ok(Place::new(position, start, &cursor));
             }
             position += 1;
             own_names += usize::from(matches!(name, Name::Own(_)));
@@ -208,13 +215,7 @@ impl Packed {
                 let start = cursor.at;
                 cursor.pass_text();
                 if name.begins(&cursor.bytes[start..]) {
-                    let value = cursor.at;
-                    return Ok(Place {
-                        position,
-                        start,
-                        value,
-                        implied: cursor.implied,
-                    });
+                    return Ok(Place::new(position, start, &cursor));
                 }
                 cursor.pass_text();
             }

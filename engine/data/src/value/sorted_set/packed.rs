@@ -32,7 +32,7 @@ pub(super) fn limits_of_few(limits: &Limits) -> Limits {
     }
 }
 
-/// How new scores are stored. Readers understand both ways.
+/// The form in which a small sorted set stores new scores. Its readers understand both forms.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scores {
     /// As Redis stores them in a listpack.

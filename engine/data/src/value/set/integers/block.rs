@@ -18,6 +18,7 @@
 use super::bits::{self, Word, mask};
 use crate::defrag::Mover;
 use crate::packed::intset::Width;
+use crate::packed::text::signed_bits;
 use crate::table::cell::prefetch;
 use crate::table::size_class::size_class;
 use crate::thin::ThinBytes;
@@ -44,11 +45,6 @@ struct Header {
     /// Number of zeros in the unary part, which is the difference between the last bucket and the first.
     zeros: usize,
     first_bucket: i64,
-}
-
-/// Number of bits that `number` needs, with its sign.
-fn signed_bits(number: i64) -> usize {
-    65 - (number ^ number >> 63).leading_zeros() as usize
 }
 
 impl Header {

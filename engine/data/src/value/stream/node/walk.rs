@@ -6,7 +6,7 @@ use super::{DELETED, Pack, SAME_FIELDS, StreamId};
 use crate::packed::element::Element;
 use crate::packed::listpack::{Cursor, Iter, Listpack};
 
-/// What all entries of a node refer to.
+/// The master entry of a node. The other entries store their ids relative to its id, and may share its field names.
 #[derive(Clone, Copy)]
 pub(super) struct Master {
     /// First id of the node.
