@@ -134,7 +134,10 @@ fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
         replace_history(&mut core.context, Some(known));
         let take = |_| {
             Some(ShardTask::new(|shard: &mut Shard, now| {
-                shard.take_stage(now)
+                shard.take_stage(now);
+                // The snapshot on the disk still has the former data, so the save points have to replace it.
+                let keys: usize = shard.databases().map(|(_, database)| database.len()).sum();
+                shard.changes += 1 + keys as u64;
             }))
         };
         core.context.unlock_everything(locks, take, move |core| {
