@@ -16,7 +16,7 @@ use engine::time::SteadyMillis;
 use super::links::{Link, Links, Usage};
 use super::receiving::{Outcome, UNUSED_KEPT};
 use super::sending::not_admitted;
-use super::shard_order::ShardOrder;
+use super::shard_order::{ShardOrder, Turn};
 use super::topology::Topology;
 use super::wire::{PONG, Refusal, text_of};
 use super::{Action, ClientId, Facts, Forwarder, Frame, Identity, LinkId, Node, Sender};
@@ -179,11 +179,16 @@ impl Audience {
                 false => self.order.remove(&topic.1),
             }
         }
-        for (channel, messages) in self.order.release(links, now) {
+        let is_owner = |channel: &[u8], node: &Node| topology.owner(Slot::of(channel)) == Ok(node);
+        for (channel, messages) in self.order.release(is_owner, links, now) {
             let clients = self
                 .subscribers
                 .get(&Topic(TopicKind::ShardChannel, channel));
             let clients = Vec::from_iter(clients.into_iter().flatten().copied());
+            let Some(messages) = messages else {
+                out.extend(clients.into_iter().map(dismissal_for_order));
+                continue;
+            };
             let pass = |message| Action::Message(clients.clone(), Frame::Made(message));
             out.extend(messages.into_iter().map(pass));
         }
@@ -214,6 +219,11 @@ fn dismissal(client: ClientId, node: &Node) -> Action {
         client,
         format!("ERR Messages from {node} may have been lost"),
     )
+}
+
+fn dismissal_for_order(client: ClientId) -> Action {
+    let error = "ERR Messages have arrived out of order while their slot moved";
+    Action::Dismiss(client, error.to_owned())
 }
 
 impl Feeds {
@@ -523,22 +533,22 @@ impl Forwarder {
         out.extend(clients.into_iter().map(|client| dismissal(client, primary)));
     }
 
-    /// Shows a frame of a feed to its [`ShardOrder`]. Returns true if that has kept the frame.
-    fn holds_for_order(&mut self, id: LinkId, frame: &[u8], words: &[&[u8]]) -> bool {
+    /// Shows a frame of a feed to its [`ShardOrder`].
+    fn turn_of(&mut self, id: LinkId, frame: &[u8], words: &[&[u8]]) -> Turn {
         let link = self.links.all.get(&id);
         let Some(Audience { order, feeds, .. }) =
             link.and_then(|link| self.feeds.by_login.get_mut(&link.identity))
         else {
-            return false;
+            return Turn::Now;
         };
         if let [b"smessage", channel, ..] = words {
             let feed_of = |node: &Node| feeds.get(node)?.link();
-            return order.holds((channel, frame), id, feed_of, &mut self.links, self.now);
+            return order.arrive((channel, frame), id, feed_of, &mut self.links, self.now);
         }
         if frame == PONG {
             order.note_pong(id);
         }
-        false
+        Turn::Now
     }
 
     /// Handles what a server sends on a feed.
@@ -551,7 +561,8 @@ impl Forwarder {
     ) {
         let frame = outcome.bytes();
         let words: Vec<_> = array_elements(frame).into_iter().filter_map(bulk).collect();
-        if self.holds_for_order(id, frame, &words) {
+        let turn = self.turn_of(id, frame, &words);
+        if turn == Turn::Later {
             return self.feeds.touch();
         }
         let Some(link) = self.links.all.get_mut(&id) else {
@@ -580,6 +591,11 @@ impl Forwarder {
                         .flat_map(|it| it.1)
                         .map(|it| Action::Dismiss(*it, error.clone())),
                 );
+            }
+            [word, name, ..] if turn == Turn::Missed => {
+                if let Some((_, clients)) = subscribers(word, "message", name) {
+                    out.extend(clients.iter().copied().map(dismissal_for_order));
+                }
             }
             [word, name, ..] => {
                 if let Some((_, clients)) = subscribers(word, "message", name) {

@@ -3,6 +3,9 @@
 //! Each owner sends its messages on its own feed, so those of the new owner can overtake the last ones of the former owner. The first
 //! message from another node is therefore held, with all that follow it, until the former node has answered a ping on its feed.
 //! If this node is the new owner, its own messages wait in the same way, in the queue of the core.
+//!
+//! Where the order is unknown, the channel's subscribers are closed. That is so if a message of the former node arrives after the limits of
+//! the wait, or if this node has missed the time in which the sender owned the slot.
 
 use engine::ordered::OrderedMap;
 use engine::time::SteadyMillis;
@@ -25,6 +28,19 @@ pub(super) struct ShardOrder {
     /// The node from which the last message has come, or else the owner at the time of the subscription.
     sources: OrderedMap<Channel, Node>,
     held: OrderedMap<Channel, Held>,
+    /// The feeds that newer messages of a channel have overtaken, each with the number of pings that end its older messages.
+    overtaken: OrderedMap<(Channel, LinkId), usize>,
+}
+
+/// The turn of a message that has arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Turn {
+    /// It can be delivered.
+    Now,
+    /// It is kept until [`ShardOrder::release`] returns it.
+    Later,
+    /// Newer messages may have been delivered.
+    Missed,
 }
 
 /// The messages of a new owner. There are none if that is this node.
@@ -34,6 +50,8 @@ struct Held {
     /// The number of pings on that feed that have to be answered first.
     missing_pongs: usize,
     since: SteadyMillis,
+    /// True once this node has seen the sender of the messages as the slot's owner.
+    is_from_owner: bool,
     messages: Vec<Vec<u8>>,
     bytes: usize,
 }
@@ -47,6 +65,7 @@ impl Held {
             feed: feed?,
             missing_pongs: link.pings.len(),
             since: now,
+            is_from_owner: false,
             messages: Vec::new(),
             bytes: 0,
         })
@@ -67,30 +86,38 @@ impl ShardOrder {
         self.held.remove(channel);
     }
 
-    /// Returns true if a message that has arrived on `feed` has to wait, and keeps it then. `feed_of` finds the feed of a node.
-    pub(super) fn holds(
+    /// Takes a message that has arrived on `feed`. `feed_of` finds the feed of a node.
+    pub(super) fn arrive(
         &mut self,
         (channel, message): (&[u8], &[u8]),
         feed: LinkId,
         feed_of: impl Fn(&Node) -> Option<LinkId>,
         links: &mut Links,
         now: SteadyMillis,
-    ) -> bool {
+    ) -> Turn {
+        if !self.overtaken.is_empty() && self.overtaken.contains_key(&(channel.into(), feed)) {
+            return Turn::Missed;
+        }
         let sender = links.all.get(&feed).map(|link| link.origin.node.clone());
         if let Some((source, sender)) = self.sources.get_mut(channel).zip(sender)
             && *source != sender
-            && !self.held.contains_key(channel)
-            && let Some(held) =
-                Held::behind(feed_of(&std::mem::replace(source, sender)), links, now)
         {
-            self.held.insert(channel.into(), held);
+            if let Some(held) = self.held.get(channel) {
+                if held.feed != feed {
+                    return Turn::Missed;
+                }
+            } else if let Some(held) =
+                Held::behind(feed_of(&std::mem::replace(source, sender)), links, now)
+            {
+                self.held.insert(channel.into(), held);
+            }
         }
         let Some(held) = self.held.get_mut(channel).filter(|held| held.feed != feed) else {
-            return false;
+            return Turn::Now;
         };
         held.bytes += message.len();
         held.messages.push(message.to_vec());
-        true
+        Turn::Later
     }
 
     /// Makes this node the source of the channels for which `is_here` is true.
@@ -125,21 +152,46 @@ impl ShardOrder {
         for held in self.held.values_mut().filter(|held| held.feed == feed) {
             held.missing_pongs = held.missing_pongs.saturating_sub(1);
         }
+        self.overtaken.retain(|(_, overtaken), missing_pongs| {
+            *missing_pongs -= usize::from(*overtaken == feed);
+            *missing_pongs > 0
+        });
     }
 
-    /// Takes the messages that wait no longer, by their channels.
+    /// Takes the messages that wait no longer, by their channels. They are None if their order is unknown.
     pub(super) fn release(
         &mut self,
+        is_owner: impl Fn(&[u8], &Node) -> bool,
         links: &Links,
         now: SteadyMillis,
-    ) -> Vec<(Channel, Vec<Vec<u8>>)> {
+    ) -> Vec<(Channel, Option<Vec<Vec<u8>>>)> {
+        for (channel, held) in self.held.iter_mut() {
+            let source = self.sources.get(channel);
+            held.is_from_owner |=
+                held.messages.is_empty() || source.is_some_and(|node| is_owner(channel, node));
+        }
         let held_bytes: usize = self.held.values().map(|held| held.bytes).sum();
         let ended = self.held.extract_if(|_, held| {
             let feed = links.all.get(&held.feed);
             let is_silent =
                 feed.is_none_or(|feed| now.0 - feed.active_at.max(held.since).0 >= PATIENCE);
-            held.missing_pongs == 0 || is_silent || held_bytes > MAX_HELD
+            let is_over = if held.is_from_owner {
+                held.missing_pongs == 0 || is_silent
+            } else {
+                now.0 - held.since.0 >= PATIENCE
+            };
+            is_over || held_bytes > MAX_HELD
         });
-        Vec::from_iter(ended.map(|(channel, held)| (channel, held.messages)))
+        let mut released = Vec::new();
+        for (channel, held) in ended {
+            if held.missing_pongs > 0 {
+                self.overtaken
+                    .insert((channel.clone(), held.feed), held.missing_pongs);
+            }
+            released.push((channel, held.is_from_owner.then_some(held.messages)));
+        }
+        self.overtaken
+            .retain(|(_, feed), _| links.all.contains_key(feed));
+        released
     }
 }
