@@ -12,97 +12,97 @@ pub(super) const LONGEST_RUN: usize = 32;
 const LONGEST_MATCH: usize = 264;
 /// Maximum distance of a copy from its source.
 pub(super) const REACH: usize = 1 << 13;
-/// Minimum length of a copy; shorter ones would not save space.
-const SHORTEST_MATCH: usize = 3;
-/// Range of the hash table's size, in bits. It depends on the length of the string.
-const FEWEST_BITS: u32 = 8;
-const MOST_BITS: u32 = 14;
+/// Length of the shortest copy that is searched. One of three bytes would hardly save space, as it divides a literal run.
+const SHORTEST_MATCH: usize = 4;
+/// The search passes one more byte with each step after this many without a match, so data that does not shrink costs little.
+const BYTES_PER_LONGER_STEP: usize = 64;
+/// Longest step of the search in bytes.
+const LONGEST_STEP: usize = 16;
+/// Number of bytes that one instruction copies. Short pieces are copied with the bytes after them, which are then cut off again.
+const WIDE_COPY: usize = 16;
 
 /// Appends the compressed `bytes` to `out` and returns true, if that takes at most `most` bytes. Otherwise leaves `out`
 /// unchanged.
 pub fn compress(bytes: &[u8], most: usize, out: &mut Vec<u8>) -> bool {
     let start = out.len();
     let end = start + most;
-    let bits = usize::BITS - bytes.len().leading_zeros();
-    let packed = if bits <= FEWEST_BITS {
-        // Short strings are the most frequent: their hash table fits on the stack and needs no allocation.
-        pack(bytes, end, &mut [0_u8; 1 << FEWEST_BITS], FEWEST_BITS, out)
-    } else if bits <= u32::BITS {
-        let bits = bits.min(MOST_BITS);
-        pack(bytes, end, &mut vec![0_u32; 1 << bits], bits, out)
-    } else {
-        false
+    // Clearing a large hash table would take longer than compressing a short string.
+    let is_packed = match bytes.len() {
+        ..256 => pack::<256>(bytes, end, out),
+        256..2048 => pack::<1024>(bytes, end, out),
+        2048.. => pack::<4096>(bytes, end, out),
     };
-    if !packed {
+    if !is_packed {
         out.truncate(start);
     }
-    packed
+    is_packed
 }
 
-/// Entry of the hash table: a position plus 1, or 0 for none.
-trait TableEntry: Copy {
-    fn behind(at: usize) -> Self;
-    fn count(self) -> usize;
-}
-
-impl TableEntry for u8 {
-    fn behind(at: usize) -> u8 {
-        at as u8 + 1
-    }
-
-    fn count(self) -> usize {
-        self.into()
-    }
-}
-
-impl TableEntry for u32 {
-    fn behind(at: usize) -> u32 {
-        at as u32 + 1
-    }
-
-    fn count(self) -> usize {
-        self as usize
-    }
-}
-
-/// `places` is the hash table: for each hash of three bytes, the last position where they occurred.
-fn pack<P: TableEntry>(
-    bytes: &[u8],
-    end: usize,
-    places: &mut [P],
-    bits: u32,
-    out: &mut Vec<u8>,
-) -> bool {
-    let (mut at, mut plain) = (0, 0);
-    while at + SHORTEST_MATCH <= bytes.len() {
-        let place = &mut places[hash(&bytes[at..], bits)];
-        let found = std::mem::replace(place, P::behind(at)).count();
-        let length = match found.checked_sub(1) {
-            Some(found) if at - found <= REACH => match_length(bytes, found, at),
-            _ => 0,
-        };
-        if length < SHORTEST_MATCH {
-            at += 1;
+/// Compresses with a hash table of `PLACES` entries. Returns false once `out` is longer than `end`.
+fn pack<const PLACES: usize>(bytes: &[u8], end: usize, out: &mut Vec<u8>) -> bool {
+    // For each hash of four bytes, the low bits of the last position where they occurred. A wrong position only fails the comparison.
+    let mut places = [0_u16; PLACES];
+    let word_at = |at: usize| {
+        let word = bytes.get(at..)?.first_chunk::<SHORTEST_MATCH>()?;
+        Some(u32::from_le_bytes(*word))
+    };
+    let hash = |word: u32| (word.wrapping_mul(0x9e37_79b1) >> (32 - PLACES.ilog2())) as usize;
+    let mut at = 1;
+    let mut plain = 0;
+    while let Some(word) = word_at(at) {
+        let former = std::mem::replace(&mut places[hash(word)], at as u16);
+        let distance = usize::from((at as u16).wrapping_sub(former));
+        if word_at(at - distance) != Some(word) || !(1..=REACH).contains(&distance) {
+            at += (1 + (at - plain) / BYTES_PER_LONGER_STEP).min(LONGEST_STEP);
             continue;
         }
-        push_plain(&bytes[plain..at], out);
-        push_match(at - (found - 1), length, out);
+        // The copy may begin within the last step.
+        let earliest = plain.max(distance).max(at.saturating_sub(LONGEST_STEP));
+        while at > earliest && bytes[at - 1] == bytes[at - 1 - distance] {
+            at -= 1;
+        }
+        let length = match_length(bytes, at - distance, at);
+        match at - plain {
+            0 => {}
+            run @ ..=LONGEST_RUN => {
+                out.push(run as u8 - 1);
+                append_start(&bytes[plain..], run, out);
+            }
+            _ => push_plain(&bytes[plain..at], out),
+        }
+        push_match(distance, length, out);
         if out.len() > end {
             return false;
         }
         at += length;
         plain = at;
+        // The end of a copy is often the start of the next repetition.
+        if let Some(word) = word_at(at - 2) {
+            places[hash(word)] = (at - 2) as u16;
+        }
     }
-    push_plain(&bytes[plain..], out);
-    out.len() <= end
+    let fits = out.len() + plain_len(bytes.len() - plain) <= end;
+    if fits {
+        push_plain(&bytes[plain..], out);
+    }
+    fits
 }
 
-fn hash(bytes: &[u8], bits: u32) -> usize {
-    let word = u32::from_le_bytes([bytes[0], bytes[1], bytes[2], 0]);
-    (word.wrapping_mul(0x9e37_79b1) >> (32 - bits)) as usize
+/// Appends the first `len` bytes of `bytes`, mostly without a call. The capacity of `out` grows only if these don't fit.
+#[inline(always)]
+fn append_start(bytes: &[u8], len: usize, out: &mut Vec<u8>) {
+    let end = out.len() + len;
+    match bytes.first_chunk::<LONGEST_RUN>() {
+        Some(wide) if len <= LONGEST_RUN && out.capacity() - out.len() >= LONGEST_RUN => {
+            out.extend_from_slice(wide);
+            out.truncate(end);
+        }
+        _ => out.extend_from_slice(&bytes[..len]),
+    }
 }
 
 /// Number of equal bytes at `at` and at the earlier position `found`.
+#[inline(always)]
 fn match_length(bytes: &[u8], found: usize, at: usize) -> usize {
     debug_assert!(found < at, "a copy refers to earlier bytes: {found} < {at}");
     let most = LONGEST_MATCH.min(bytes.len() - at);
@@ -131,15 +131,15 @@ pub(super) fn push_plain(bytes: &[u8], out: &mut Vec<u8>) {
     }
 }
 
+#[inline(always)]
 fn push_match(distance: usize, length: usize, out: &mut Vec<u8>) {
     let (offset, length) = (distance - 1, length - 2);
     let high = (offset >> 8) as u8;
     if length < 7 {
-        out.push((length as u8) << 5 | high);
+        out.extend_from_slice(&[(length as u8) << 5 | high, offset as u8]);
     } else {
-        out.extend_from_slice(&[7 << 5 | high, (length - 7) as u8]);
+        out.extend_from_slice(&[7 << 5 | high, (length - 7) as u8, offset as u8]);
     }
-    out.push(offset as u8);
 }
 
 /// Decompresses `packed` into exactly `length` bytes. `None` if the data is damaged or has another length.
@@ -165,7 +165,10 @@ pub(super) fn unpack<'a>(
     while out.len() < enough {
         let control = *rest.split_off_first()?;
         if usize::from(control) < LONGEST_RUN {
-            out.extend_from_slice(rest.split_off(..=usize::from(control))?);
+            let run = usize::from(control) + 1;
+            let behind = rest.get(run..)?;
+            append_start(rest, run, out);
+            rest = behind;
         } else {
             rest = unpack_match(control, rest, most, out)?;
         }
@@ -174,6 +177,7 @@ pub(super) fn unpack<'a>(
 }
 
 /// Expands a copy. Returns the input after it.
+#[inline(always)]
 fn unpack_match<'a>(
     control: u8,
     rest: &'a [u8],
@@ -188,16 +192,23 @@ fn unpack_match<'a>(
     }
     let (low, rest) = rest.split_first()?;
     let distance = (usize::from(control & 0x1f) << 8 | usize::from(*low)) + 1;
-    let (mut from, mut left) = (out.len().checked_sub(distance)?, length + 2);
-    if out.len() + left > most {
+    let mut from = out.len().checked_sub(distance)?;
+    let end = out.len() + length + 2;
+    if end > most {
         return None;
     }
+    if distance >= WIDE_COPY && end + WIDE_COPY <= out.capacity() {
+        while out.len() < end {
+            let piece: [u8; WIDE_COPY] = *out[from..].first_chunk()?;
+            out.extend_from_slice(&piece);
+            from += WIDE_COPY;
+        }
+        out.truncate(end);
+    }
     // The source may overlap the output: each round then doubles the number of available bytes.
-    while left > 0 {
-        let part = left.min(out.len() - from);
+    while out.len() < end {
+        let part = (end - out.len()).min(out.len() - from);
         out.extend_from_within(from..from + part);
-        from += part;
-        left -= part;
     }
     Some(rest)
 }
@@ -224,6 +235,14 @@ mod tests {
         assert_eq!(round_trip(b""), 0);
         assert_eq!(round_trip(b"ab"), 3);
         round_trip(&[vec![7; 9000], (0..=255).collect(), vec![7; 300]].concat());
+    }
+
+    #[test]
+    fn repetitions_after_long_noise_are_compressed() {
+        let mut random = engine::random::Random::new(1);
+        let mut bytes = Vec::from_iter((0..100_000).map(|_| random.next_u64() as u8));
+        bytes.extend(b"abcdefg".repeat(10_000));
+        assert!(round_trip(&bytes) < plain_len(100_000) + 1000);
     }
 
     #[test]
@@ -254,6 +273,22 @@ mod tests {
     proptest! {
         #[test]
         fn decompression_restores_any_bytes(bytes in prop::collection::vec(0..4_u8, 0..3000)) {
+            round_trip(&bytes);
+        }
+
+        #[test]
+        fn repetitions_at_any_distance_are_restored(
+            pieces in prop::collection::vec((any::<u64>(), 0..3000_usize, 1..70_000_usize, 0..600_usize), 0..40),
+        ) {
+            let mut bytes = Vec::new();
+            for (seed, noise, distance, copied) in pieces {
+                let mut random = engine::random::Random::new(seed);
+                bytes.extend((0..noise >> (seed % 8)).map(|_| random.next_u64() as u8));
+                let from = bytes.len().saturating_sub(distance >> (seed / 8 % 14));
+                for at in from..from + copied {
+                    bytes.extend(bytes.get(at).copied());
+                }
+            }
             round_trip(&bytes);
         }
 

@@ -44,7 +44,11 @@ fn count(mut elements: &[u8]) -> Option<usize> {
     let mut count = 0;
     while !elements.is_empty() {
         let (_, data) = Element::unpack(elements)?;
-        elements = elements[data..].strip_prefix(Backlens::Padded.pack(data, &mut [0; 5]))?;
+        elements = match &elements[data..] {
+            // Nearly all elements are so short that their backward length is one byte.
+            [backlen @ ..0x80, rest @ ..] if usize::from(*backlen) == data => rest,
+            behind => behind.strip_prefix(Backlens::Padded.pack(data, &mut [0; 5]))?,
+        };
         count += 1;
     }
     Some(count)
