@@ -124,6 +124,23 @@ impl<I: Item + Clone> Table<I> {
         debug_assert!(self.bare.get(probe).is_some(), "the item has this key");
     }
 
+    /// Inserts an item, or drops it if the table has one with its key. Invariant: no point-in-time read is active.
+    pub(crate) fn insert_if_new(&mut self, item: I) {
+        debug_assert!(self.past.is_none());
+        let cell = item.into_cell();
+        // SAFETY: the cell owns the item, which stays unchanged while it is viewed.
+        let view = unsafe { I::view(cell) };
+        let probe = self.probe(I::key(&view));
+        let (hash, is_new) = (probe.hash(), self.bare.get(probe).is_none());
+        let bytes = I::allocated(&view);
+        // SAFETY: `into_cell` made the cell, which is not used again, and neither is the view.
+        let item = unsafe { I::from_cell(cell) };
+        if is_new {
+            self.item_bytes += bytes;
+            self.bare.insert(hash, item, self.seed);
+        }
+    }
+
     /// Removes the item with this key and returns it.
     #[inline]
     pub fn remove(&mut self, key: &[u8]) -> Option<I> {

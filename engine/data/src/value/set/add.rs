@@ -35,6 +35,8 @@ impl Set {
         let before = self.len();
         // The integers are collected, as it is faster to sort and encode them together.
         let mut numbers = Vec::new();
+        // The texts of a new hashtable are collected, too, so that the table gets its size at once.
+        let mut texts = Vec::new();
         for (index, member) in members.into_iter().enumerate() {
             let member = member.as_ref();
             if index == 0 {
@@ -50,6 +52,8 @@ impl Set {
                 if numbers.len() == MAX_COLLECTED {
                     self.add_numbers(std::mem::take(&mut numbers), limits, seed);
                 }
+            } else if before == 0 && self.has_empty_table() {
+                texts.push(Member::new(member));
             } else {
                 if self.is_intset() {
                     // The earlier integers decide which form follows, and come first in a listpack.
@@ -58,8 +62,30 @@ impl Set {
                 self.add_text(member, limits, seed);
             }
         }
+        if !texts.is_empty() {
+            *self.table_mut(seed).expect("the set is a hashtable") = table_of(texts, seed);
+        }
         self.add_numbers(numbers, limits, seed);
         self.len() - before
+    }
+
+    /// True for a hashtable that has no members but integers.
+    fn has_empty_table(&self) -> bool {
+        match &self.form {
+            Form::Table(table) => table.is_empty(),
+            Form::Mixed(mixed) => mixed.len() == mixed.integers.len(),
+            _ => false,
+        }
+    }
+
+    /// The table for the members that are not integers, if the set is a hashtable.
+    #[inline]
+    fn table_mut(&mut self, seed: HashSeed) -> Option<&mut Table<Member>> {
+        match &mut self.form {
+            Form::Table(table) => Some(table),
+            Form::Mixed(mixed) => Some(mixed.table(seed)),
+            _ => None,
+        }
     }
 
     /// Prepares the form for adding `count` members, of which `first` is the first.
@@ -116,13 +142,9 @@ impl Set {
     /// Adds a member that is not an integer to an intset or a hashtable. Returns true if it is new.
     #[inline]
     fn add_text(&mut self, text: &[u8], limits: &Limits, seed: HashSeed) -> bool {
-        let table = match &mut self.form {
-            Form::Table(table) => table,
-            Form::Mixed(mixed) => mixed.table(seed),
-            _ => {
-                self.leave_intset(text, limits, seed);
-                return true;
-            }
+        let Some(table) = self.table_mut(seed) else {
+            self.leave_intset(text, limits, seed);
+            return true;
         };
         table.get_or_insert(text, || Member::new(text)).is_none()
     }
@@ -312,6 +334,21 @@ impl Set {
         }
         set
     }
+}
+
+/// Creates a table of members, which may repeat.
+fn table_of(members: Vec<Member>, seed: HashSeed) -> Table<Member> {
+    let count = members.len();
+    let mut table = Table::with_capacity(count, seed);
+    members
+        .into_iter()
+        .for_each(|member| table.insert_if_new(member));
+    if table.len() < count - count / 8 {
+        // A table never frees capacity that it has not used.
+        let distinct = table.iter().map(|member| Member::new(member.bytes()));
+        return table_of(distinct.collect(), seed);
+    }
+    table
 }
 
 /// Joins integers in any order with increasing ones, and drops repetitions.
