@@ -92,6 +92,11 @@ fn capacity_for(len: usize) -> usize {
     (len + step - 1) & !(step - 1)
 }
 
+/// Number of bytes that an offset needs.
+fn width_of(offset: u64) -> u8 {
+    (offset | 1).ilog2() as u8 / 8 + 1
+}
+
 /// Takes the first bytes of a slice.
 pub(super) fn take_array<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
     rest.split_off(..N)?.try_into().ok()
@@ -314,7 +319,7 @@ impl Page {
 
     fn insert_empty(&mut self, position: usize, offset: u64) {
         if !self.is_dense() || offset != position as u64 {
-            self.widen((offset | 1).ilog2() as u8 / 8 + 1);
+            self.widen(width_of(offset));
             let at = self.offset_at(position);
             self.splice(at..at, &offset.to_le_bytes()[..self.width.into()]);
         }
@@ -409,11 +414,38 @@ impl Page {
 
     /// A page with some of the elements, whose offsets are lower by `shift`.
     pub(super) fn part(&self, positions: Range<usize>, shift: u64) -> Page {
-        let mut part = Page::default();
-        for (at, position) in positions.enumerate() {
-            part.put(at..at, self.offset(position) - shift, self.item(position));
+        let count = positions.len();
+        let payloads = self.payload_at(positions.start)..self.payload_at(positions.end);
+        let offsets = positions
+            .clone()
+            .map(|position| self.offset(position) - shift);
+        let width = match offsets.clone().next_back() {
+            Some(last) if last >= count as u64 => width_of(last),
+            _ => 0,
+        };
+        let len = payloads.len() + count * (MARK_BYTES + usize::from(width));
+        let mut bytes = Vec::with_capacity(capacity_for(len));
+        bytes.extend_from_slice(&self.bytes[payloads.clone()]);
+        for position in positions.clone() {
+            bytes.extend_from_slice(&(self.mark(position) - payloads.start as u16).to_le_bytes());
         }
-        part
+        for offset in offsets.take_while(|_| width > 0) {
+            bytes.extend_from_slice(&offset.to_le_bytes()[..width.into()]);
+        }
+        let long = self.long.as_ref().and_then(|long| {
+            let texts = long.texts[self.count_long(0..positions.start)..]
+                [..self.count_long(positions)]
+                .to_vec();
+            let heap_bytes = texts.iter().map(|text| text.heap_bytes()).sum();
+            (!texts.is_empty()).then(|| Box::new(LongTexts { texts, heap_bytes }))
+        });
+        Page {
+            bytes,
+            long,
+            marks_at: payloads.len() as u16,
+            count: count as u16,
+            width,
+        }
     }
 
     /// Appends the page to a piece: its header, its bytes, and its long texts.
