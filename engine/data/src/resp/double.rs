@@ -158,9 +158,15 @@ pub fn general_text(value: f64, precision: usize) -> String {
         return itoa::Buffer::new().format(integer).to_owned();
     }
     let mut text = String::with_capacity(LONGEST);
-    // Writing to a `String` can't fail.
-    let _ = write!(text, "{:.*e}", precision - 1, value.abs());
-    let digits = Digits::of(text.as_bytes());
+    // Up to this precision the shortest digits are the rounded ones, if they are few enough. Exact rounding is slowest for just those.
+    let shortest = (precision <= f64::DIGITS as usize && value.is_normal())
+        .then(|| Digits::of(Buffer::new().format_finite(value.abs()).as_bytes()))
+        .filter(|digits| digits.count <= precision);
+    let digits = shortest.unwrap_or_else(|| {
+        // Writing to a `String` can't fail.
+        let _ = write!(text, "{:.*e}", precision - 1, value.abs());
+        Digits::of(text.as_bytes())
+    });
     let power = digits.exponent + digits.count as i32 - 1;
     let has_exponent = !(-4..precision as i32).contains(&power);
     // Index of the digit before the point. Those outside of `digits` are zeros.

@@ -3,6 +3,8 @@
 use std::ffi::c_int;
 use std::io::Write;
 
+use engine::resp::double::general_text;
+
 use crate::context_ptr::ContextPtr;
 use crate::libraries::json_settings::{ARRAY_MARK, Settings};
 use crate::stack::{Kind, Raised, Stack};
@@ -181,35 +183,10 @@ fn append_general(out: &mut Vec<u8>, number: f64, precision: usize) {
             return out.extend_from_slice(text.as_bytes());
         }
     }
-    if number.is_nan() {
-        return out.extend_from_slice(if number.is_sign_negative() {
-            b"-nan"
-        } else {
-            b"nan"
-        });
+    if number.is_nan() && number.is_sign_negative() {
+        out.push(b'-');
     }
-    if number.is_infinite() {
-        return out.extend_from_slice(if number < 0.0 { b"-inf" } else { b"inf" });
-    }
-    let text = format!("{:.*e}", precision - 1, number);
-    let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
-    let exponent: i32 = exponent.parse().unwrap_or_default();
-    if exponent < -4 || exponent >= precision as i32 {
-        let digits = trimmed(digits);
-        let sign = if exponent < 0 { '-' } else { '+' };
-        let _ = write!(out, "{digits}e{sign}{:02}", exponent.unsigned_abs());
-        return;
-    }
-    let decimals = (precision as i32 - 1 - exponent).max(0) as usize;
-    let text = format!("{number:.decimals$}");
-    out.extend_from_slice(trimmed(&text).as_bytes());
-}
-
-fn trimmed(digits: &str) -> &str {
-    match digits.contains('.') {
-        true => digits.trim_end_matches('0').trim_end_matches('.'),
-        false => digits,
-    }
+    out.extend_from_slice(general_text(number, precision).as_bytes());
 }
 
 fn append_string(out: &mut Vec<u8>, text: &[u8]) {
