@@ -155,13 +155,10 @@ impl Call<'_> {
                 run(&call, args, reply)?;
             }
             HandlerKind::OnReport => {
-                let &OnReport {
-                    with_commands,
-                    write,
-                } = concrete(handler);
+                let &OnReport { detail, write } = concrete(handler);
                 let args = OwnedArgs::copy(args);
                 return Ok(self.ask_all(
-                    move |core| core_metrics(core, with_commands),
+                    move |core| core_metrics(core, detail),
                     move |core, cores, reply| {
                         write(&info_report(core, cores), &args.as_args(), reply);
                         Ok(())

@@ -2,7 +2,6 @@
 
 use crate::commands::call::{Answered, Call, Done, Handler};
 use crate::core::ServerCore;
-use crate::core::context::CoreContext;
 use crate::forwarding::as_single_server;
 use crate::info::collect::{core_metrics, info_report};
 use crate::log::shipping::{ask_all_and_merge_log, may_lag_in_offset};
@@ -14,7 +13,7 @@ use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use reports::commands::OF_ALL_SHARDS;
 use reports::info::audience::Audience;
-use reports::info::section::Wanted;
+use reports::info::section::{Detail, Wanted};
 use runtime::waiting::Waiting;
 
 pub(super) const INFO: Command = Command {
@@ -39,19 +38,17 @@ pub(super) const INFO: Command = Command {
 };
 
 /// INFO [section ..]
-fn info(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn info(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let audience = Audience::of(call.connection.login.user(), call.connection.db);
-    let (wanted, waiting) = (Wanted::read(args, audience), call.waiting);
+    let wanted = Wanted::read(args, audience);
     let is_plain = call.connection.forwarding.takes_part();
-    answer(&mut call.core.context, waiting, wanted, is_plain);
-    Ok(Answered::Later)
-}
-
-fn answer(context: &mut CoreContext, waiting: Waiting, wanted: Wanted, is_plain: bool) {
-    let with_commands = wanted.holds_commands();
+    let detail = wanted.detail();
+    let (context, waiting) = (&mut call.core.context, call.waiting);
     // Clients compare `master_repl_offset` with that of a replica to learn whether it has their writes.
-    let shows_offset = wanted.holds_replication();
-    let metrics = move |core: &mut ServerCore| core_metrics(core, with_commands);
+    let merges_log = wanted.holds_replication()
+        && may_lag_in_offset(context)
+        && matches!(waiting, Waiting::Client(_));
+    let metrics = move |core: &mut ServerCore| core_metrics(core, detail);
     let write = move |core: &mut ServerCore, cores, reply: &mut ReplyWriter<'_>| {
         let text = info_report(core, cores).text(&wanted);
         let text = if is_plain {
@@ -62,8 +59,13 @@ fn answer(context: &mut CoreContext, waiting: Waiting, wanted: Wanted, is_plain:
         reply.verbatim("txt", text.as_bytes());
         Ok(())
     };
-    match shows_offset && may_lag_in_offset(context) && matches!(waiting, Waiting::Client(_)) {
-        true => ask_all_and_merge_log(context, waiting, metrics, write),
-        false => context.ask_all(waiting, metrics, write),
+    if merges_log {
+        ask_all_and_merge_log(context, waiting, metrics, write);
+    } else if detail > Detail::Nothing {
+        context.ask_all(waiting, metrics, write);
+    } else {
+        write(call.core, Vec::new(), reply)?;
+        return Ok(Answered::Now);
     }
+    Ok(Answered::Later)
 }

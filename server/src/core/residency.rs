@@ -13,6 +13,7 @@ use engine::shard::eviction::Policy;
 use engine::time::SteadyMillis;
 use reports::info::account::{Account, PROGRAM};
 use reports::info::budgets::container_minimum;
+use reports::info::section::Detail;
 use runtime::allocator;
 use runtime::residency::{Facts, OwnHeap, Residency, Rounds};
 use std::collections::VecDeque;
@@ -191,7 +192,7 @@ fn take_account(core: &mut ServerCore, occasion: Occasion) {
     }
     own.is_asking = true;
     context.ask_each(
-        |core| core_metrics(core, false),
+        |core| core_metrics(core, Detail::Totals),
         move |core, metrics| {
             core.context.process.records.memory.forget_sample();
             let account = Account::of(&info_report(core, metrics));

@@ -9,6 +9,7 @@ use bus::exchange::ToBus;
 use engine::order::ShardId;
 use reports::http::{Answer, Answers, CoreReading, Exchange, Figures, Readings};
 use reports::info::metrics::Metrics;
+use reports::info::section::Detail;
 use runtime::net::PeerAddr;
 
 /// Passes a new configuration to the HTTP thread, if there is one.
@@ -37,7 +38,7 @@ fn collect(exchange: &Exchange, context: &mut CoreContext) {
     if is_requested(Figures::Report) {
         let answers = exchange.answers.clone();
         context.ask_each(
-            |core| core_metrics(core, true),
+            |core| core_metrics(core, Detail::Commands),
             move |core, cores| send_report(core, cores, answers),
         );
     }

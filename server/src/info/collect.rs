@@ -14,6 +14,7 @@ use engine::shard::{DbIndex, Shard};
 use engine::time::UnixMillis;
 use reports::info::Report;
 use reports::info::metrics::{CommandMetrics, CoreFigures, DatabaseMetrics, Gauges, Metrics};
+use reports::info::section::Detail;
 
 /// Number of random keys examined for the mean time to live.
 const TTL_SAMPLES: usize = 64;
@@ -89,8 +90,12 @@ fn partition_keys(shard: &Shard) -> Vec<u64> {
     keys
 }
 
-/// Collects the current figures of this core. Those of single commands and clients are copied only if `with_commands` is true.
-pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metrics {
+/// Collects the current figures of this core.
+pub(crate) fn core_metrics(core: &mut ServerCore, detail: Detail) -> Metrics {
+    if detail == Detail::Nothing {
+        return Metrics::default();
+    }
+    let with_commands = detail >= Detail::Commands;
     core.context.engine.shard().publish_memory();
     core.balance.meter.update_totals(&core.context);
     if with_commands {
@@ -104,7 +109,12 @@ pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metric
     let shard = core.context.engine.shard();
     let databases: OrderedMap<_, _> = shard
         .databases()
-        .map(|(db, database)| (db.0 as usize, database_metrics(database, core.context.now)))
+        .map(|(db, database)| {
+            (
+                db.0 as usize,
+                database_metrics(database, detail, core.context.now),
+            )
+        })
         .collect();
     let key_sizes = databases
         .keys()
@@ -259,7 +269,7 @@ fn command_metrics(context: &CoreContext) -> OrderedMap<CommandId, CommandMetric
     used
 }
 
-fn database_metrics(database: &Database, now: UnixMillis) -> DatabaseMetrics {
+fn database_metrics(database: &Database, detail: Detail, now: UnixMillis) -> DatabaseMetrics {
     let mut metrics = DatabaseMetrics {
         keys: database.len() as u64,
         expiring: database.expiring_len() as u64,
@@ -267,7 +277,7 @@ fn database_metrics(database: &Database, now: UnixMillis) -> DatabaseMetrics {
         ..DatabaseMetrics::default()
     };
 
-    if metrics.expiring > 0 {
+    if metrics.expiring > 0 && detail >= Detail::Lifetimes {
         // The samples are random keys of any kind. If few keys have an expiry, there may be no sample.
         let mut random = Random::new(now.0 as u64);
         let mut sample = Vec::with_capacity(2 * TTL_SAMPLES);

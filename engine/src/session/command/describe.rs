@@ -1,7 +1,7 @@
 //! Description of a command for COMMAND INFO: an array of ten elements, specified at
 //! <https://redis.io/docs/latest/commands/command/>.
 
-use crate::command::flags::Flags;
+use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{Begin, Find, KeySpec};
 use crate::command::listing::subcommands;
 use crate::command::spec::Command;
@@ -18,8 +18,7 @@ pub(super) fn describe(id: CommandId, reply: &mut ReplyWriter<'_>) {
     range(row.keys)
         .into_iter()
         .for_each(|number| reply.integer(number));
-    let categories: Vec<String> = row.acl().names().map(|name| format!("@{name}")).collect();
-    statuses(&categories, reply);
+    describe_categories(row.acl(), reply);
     reply.set(row.tips.len());
     row.tips.iter().for_each(|tip| reply.bulk(tip.as_bytes()));
     reply.set(row.keys.len());
@@ -27,8 +26,22 @@ pub(super) fn describe(id: CommandId, reply: &mut ReplyWriter<'_>) {
     describe_subcommands(id, reply);
 }
 
+fn describe_categories(categories: Acl, reply: &mut ReplyWriter<'_>) {
+    reply.set(categories.iter_names().count());
+    let mut text = String::with_capacity(32);
+    for (name, _) in categories.iter_names() {
+        text.clear();
+        text.extend(["@", name]);
+        text.make_ascii_lowercase();
+        reply.simple(&text);
+    }
+}
+
 /// Like Redis, writes an empty set if there are no subcommands, otherwise an array.
 fn describe_subcommands(id: CommandId, reply: &mut ReplyWriter<'_>) {
+    if !table().row(id).is_container() {
+        return reply.set(0);
+    }
     let subcommands = subcommands(id);
     if subcommands.is_empty() {
         return reply.set(0);

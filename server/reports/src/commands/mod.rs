@@ -8,6 +8,7 @@ pub mod memory;
 pub mod slow_log;
 
 use crate::info::Report;
+use crate::info::section::Detail;
 use crate::records::Records;
 use config::Settings;
 use engine::command::args::Args;
@@ -47,8 +48,8 @@ impl SessionHandler for OnRecords {
 
 /// Handler that runs when the server has collected the figures of all cores.
 pub struct OnReport {
-    /// True if it needs the figures of single commands.
-    pub with_commands: bool,
+    /// The figures that it needs from each core.
+    pub detail: Detail,
     /// Writes the reply.
     pub write: fn(&Report, &Args<'_>, &mut ReplyWriter<'_>),
 }

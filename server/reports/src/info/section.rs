@@ -25,120 +25,188 @@ enum Shown {
     ByName,
 }
 
+/// The figures that each core has to collect for a report. Each level includes the ones before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Detail {
+    /// None: the state of the process is enough, so no core has to be asked.
+    Nothing,
+    /// Counts and sizes.
+    Totals,
+    /// A sample of the lifetimes of keys.
+    Lifetimes,
+    /// The statistics of each command and client.
+    Commands,
+}
+
 /// A section of INFO. Clients select it by its title, in any case.
 pub(crate) struct Section {
     pub(super) title: &'static str,
     shown: Shown,
+    detail: Detail,
     pub(super) write: Write,
 }
 
-const fn section(title: &'static str, shown: Shown, write: Write) -> Section {
+const fn section(title: &'static str, shown: Shown, detail: Detail, write: Write) -> Section {
     Section {
         title,
         shown,
+        detail,
         write,
     }
 }
 
 /// All sections in the order of INFO.
 pub(super) const SECTIONS: &[Section] = &[
-    section("Server", Shown::Default, server::write),
-    section("Clients", Shown::Default, clients::write),
-    section("Memory", Shown::Default, memory::write),
-    section("Tiering", Shown::Default, tiering::write),
-    section("Persistence", Shown::Default, persistence::write),
-    section("Stats", Shown::Default, stats::write),
-    section("Replication", Shown::Default, replication::write),
-    section("CPU", Shown::Default, cpu::write),
-    section("Modules", Shown::Default, modules::write),
-    section("Commandstats", Shown::All, commands::write_counts),
-    section("Errorstats", Shown::Default, commands::write_errors),
-    section("Latencystats", Shown::All, commands::write_latencies),
-    section("Cluster", Shown::Default, |report, text| {
-        text.switch(
-            "cluster_enabled",
-            report.settings.cluster.answers_as_cluster(),
-        )
-        .gauge("redis_cluster_enabled");
-    }),
-    section("Keyspace", Shown::Default, keyspace::write),
-    section("Keysizes", Shown::SinceRedis8, key_sizes::write),
-    section("Memcached", Shown::ByName, memcached::write),
-    section("Search", Shown::Everything, search::write),
-    section("Clientstats", Shown::Everything, client_stats::write),
-    section("Cores", Shown::Everything, cores::write),
+    section("Server", Shown::Default, Detail::Nothing, server::write),
+    section("Clients", Shown::Default, Detail::Totals, clients::write),
+    section("Memory", Shown::Default, Detail::Totals, memory::write),
+    section("Tiering", Shown::Default, Detail::Totals, tiering::write),
+    section(
+        "Persistence",
+        Shown::Default,
+        Detail::Totals,
+        persistence::write,
+    ),
+    section("Stats", Shown::Default, Detail::Lifetimes, stats::write),
+    section(
+        "Replication",
+        Shown::Default,
+        Detail::Nothing,
+        replication::write,
+    ),
+    section("CPU", Shown::Default, Detail::Totals, cpu::write),
+    section("Modules", Shown::Default, Detail::Nothing, modules::write),
+    section(
+        "Commandstats",
+        Shown::All,
+        Detail::Commands,
+        commands::write_counts,
+    ),
+    section(
+        "Errorstats",
+        Shown::Default,
+        Detail::Totals,
+        commands::write_errors,
+    ),
+    section(
+        "Latencystats",
+        Shown::All,
+        Detail::Commands,
+        commands::write_latencies,
+    ),
+    section(
+        "Cluster",
+        Shown::Default,
+        Detail::Nothing,
+        |report, text| {
+            text.switch(
+                "cluster_enabled",
+                report.settings.cluster.answers_as_cluster(),
+            )
+            .gauge("redis_cluster_enabled");
+        },
+    ),
+    section(
+        "Keyspace",
+        Shown::Default,
+        Detail::Lifetimes,
+        keyspace::write,
+    ),
+    section(
+        "Keysizes",
+        Shown::SinceRedis8,
+        Detail::Totals,
+        key_sizes::write,
+    ),
+    section("Memcached", Shown::ByName, Detail::Totals, memcached::write),
+    section("Search", Shown::Everything, Detail::Totals, search::write),
+    section(
+        "Clientstats",
+        Shown::Everything,
+        Detail::Commands,
+        client_stats::write,
+    ),
+    section("Cores", Shown::Everything, Detail::Totals, cores::write),
 ];
 
 /// Sections of a Sentinel. `default`, `all` and `everything` select all of them.
 pub(super) const SENTINEL_SECTIONS: &[Section] = &[
-    section("Server", Shown::Default, server::write),
-    section("Clients", Shown::Default, clients::write),
-    section("Stats", Shown::Default, |report, text| {
-        stats::write(report, text);
-        // Scripts search the section `Sentinel` for the word `status` to find the primary.
-        let fails = report.sentinel.iter().any(|it| it.is_save_failing);
-        text.line(
-            "sentinel_last_save_status",
-            if fails { "err" } else { "ok" },
-        )
-        .gauge("darter_sentinel_last_save_status");
-    }),
-    section("CPU", Shown::Default, cpu::write),
-    section("Sentinel", Shown::Default, sentinel::write),
+    section("Server", Shown::Default, Detail::Nothing, server::write),
+    section("Clients", Shown::Default, Detail::Totals, clients::write),
+    section(
+        "Stats",
+        Shown::Default,
+        Detail::Lifetimes,
+        |report, text| {
+            stats::write(report, text);
+            // Scripts search the section `Sentinel` for the word `status` to find the primary.
+            let fails = report.sentinel.iter().any(|it| it.is_save_failing);
+            text.line(
+                "sentinel_last_save_status",
+                if fails { "err" } else { "ok" },
+            )
+            .gauge("darter_sentinel_last_save_status");
+        },
+    ),
+    section("CPU", Shown::Default, Detail::Totals, cpu::write),
+    section("Sentinel", Shown::Default, Detail::Nothing, sentinel::write),
 ];
 
 /// Sections selected by a client.
 pub struct Wanted {
-    names: Vec<String>,
+    /// The titles of the sections that it has named.
+    titles: Vec<&'static str>,
+    /// The widest group of sections that it has named.
+    group: Option<Shown>,
     pub(super) audience: Audience,
 }
 
 impl Wanted {
     /// Reads the arguments of INFO. Without arguments `default` is selected; unknown names select nothing.
     pub fn read(args: &Args<'_>, audience: Audience) -> Self {
-        let words = args.skip(1);
-        let mut names: Vec<String> = words
-            .iter()
-            .map(|word| String::from_utf8_lossy(word).into_owned())
-            .collect();
-        if names.is_empty() {
-            names.push("default".to_owned());
+        let names = args.skip(1);
+        let has = |title: &str| {
+            let mut names = names.iter();
+            names.any(|name| name.eq_ignore_ascii_case(title.as_bytes()))
+        };
+        let group = if has("everything") {
+            Some(Shown::Everything)
+        } else if has("all") {
+            Some(Shown::All)
+        } else {
+            (has("default") || names.is_empty()).then_some(Shown::Default)
+        };
+        let all = SECTIONS.iter().chain(SENTINEL_SECTIONS);
+        let titles = all.map(|section| section.title);
+        let named = titles.filter(|title| has(title) || *title == "Modules" && has("module_list"));
+        Wanted {
+            titles: named.collect(),
+            group,
+            audience,
         }
-        Wanted { names, audience }
-    }
-
-    fn has(&self, name: &str) -> bool {
-        self.names
-            .iter()
-            .any(|wanted| wanted.eq_ignore_ascii_case(name))
     }
 
     pub(super) fn holds(&self, section: &Section) -> bool {
-        let shown = match section.shown {
-            Shown::SinceRedis8 if !config::identity::reports_redis_8() => false,
-            Shown::Default | Shown::SinceRedis8 => {
-                self.has("default") || self.has("all") || self.has("everything")
-            }
-            Shown::All => self.has("all") || self.has("everything"),
-            Shown::Everything => self.has("everything"),
+        let is_in_group = match section.shown {
+            Shown::Default => self.group.is_some(),
+            Shown::SinceRedis8 => self.group.is_some() && config::identity::reports_redis_8(),
+            Shown::All => matches!(self.group, Some(Shown::All | Shown::Everything)),
+            Shown::Everything => self.group == Some(Shown::Everything),
             Shown::ByName => false,
         };
-        shown || self.has(section.title) || section.title == "Modules" && self.has("module_list")
+        is_in_group || self.titles.contains(&section.title)
     }
 
     /// True if section Replication is selected.
     pub fn holds_replication(&self) -> bool {
-        self.holds_any(&["Replication"])
+        self.group.is_some() || self.titles.contains(&"Replication")
     }
 
-    /// True if statistics by command or client are selected. They are copied from the cores only then.
-    pub fn holds_commands(&self) -> bool {
-        self.holds_any(&["Commandstats", "Latencystats", "Clientstats"])
-    }
-
-    fn holds_any(&self, titles: &[&str]) -> bool {
-        let mut sections = SECTIONS.iter();
-        sections.any(|section| titles.contains(&section.title) && self.holds(section))
+    /// The figures that the selected sections need from each core.
+    pub fn detail(&self) -> Detail {
+        let selected = SECTIONS.iter().filter(|section| self.holds(section));
+        let details = selected.map(|section| section.detail);
+        details.max().unwrap_or(Detail::Nothing)
     }
 }
 
@@ -166,5 +234,17 @@ mod tests {
         assert_eq!(titles("info keyspace CPU nope"), ["CPU", "Keyspace"]);
         assert_eq!(titles("info default cores").len(), 14);
         assert!(titles("info nope").is_empty());
+    }
+
+    #[test]
+    fn the_dearest_section_decides_what_cores_collect() {
+        let detail = |line: &str| {
+            let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
+            Wanted::read(&words.as_args(), Audience::Info).detail()
+        };
+        assert_eq!(detail("info server replication"), Detail::Nothing);
+        assert_eq!(detail("info replication memory"), Detail::Totals);
+        assert_eq!(detail("info"), Detail::Lifetimes);
+        assert_eq!(detail("info all"), Detail::Commands);
     }
 }

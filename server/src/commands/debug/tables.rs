@@ -6,6 +6,7 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::number::integer;
 use engine::resp::reply::ReplyWriter;
+use reports::info::section::Detail;
 use std::fmt::Write as _;
 
 /// DEBUG HTSTATS dbid
@@ -16,7 +17,7 @@ pub(super) fn table_stats(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWri
         .filter(|number| *number < databases);
     let number = number.ok_or(CommandError::new("ERR Out of range database"))? as usize;
     Ok(call.ask_all(
-        move |core| core_metrics(core, false).databases.remove(&number).unwrap_or_default(),
+        move |core| core_metrics(core, Detail::Totals).databases.remove(&number).unwrap_or_default(),
         |_, parts, reply| {
             let mut text = String::new();
             for (core, part) in parts.iter().enumerate() {

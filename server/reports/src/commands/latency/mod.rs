@@ -6,6 +6,7 @@ mod histogram;
 mod history;
 
 use crate::commands::{OnRecords, OnReport};
+use crate::info::section::Detail;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
 use engine::command::help::{Help, session_help_row};
@@ -90,7 +91,7 @@ const HELP: Command = session_help_row(
 const HISTOGRAM: Command = row(
     Head::server("histogram", Route::Local),
     &OnReport {
-        with_commands: true,
+        detail: Detail::Commands,
         write: histogram::histogram,
     },
     Arity::AtLeast(2),

@@ -4,6 +4,7 @@ mod doctor;
 mod stats;
 
 use crate::commands::{OF_ALL_SHARDS, OnRecords, OnReport, RecordsCall};
+use crate::info::section::Detail;
 use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::head::{Head, Route};
@@ -42,7 +43,7 @@ pub const MEMORY: Command = container(
 const DOCTOR: Command = row(
     Head::server("doctor", Route::Local),
     &OnReport {
-        with_commands: false,
+        detail: Detail::Totals,
         write: doctor::doctor,
     },
     OF_ALL_SHARDS,
@@ -94,7 +95,7 @@ const PURGE: Command = row(
 const STATS: Command = row(
     Head::server("stats", Route::Local),
     &OnReport {
-        with_commands: false,
+        detail: Detail::Totals,
         write: stats::stats,
     },
     OF_ALL_SHARDS,
