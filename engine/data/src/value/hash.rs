@@ -22,6 +22,7 @@ mod shape;
 mod shapes;
 #[cfg(test)]
 mod sharing_tests;
+mod similar;
 mod stored;
 mod timed;
 

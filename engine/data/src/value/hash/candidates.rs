@@ -6,9 +6,9 @@
 
 /// Bytes that the names of a set must have taken in hashes before the set gets a shape. Even if no later hash has these names, the
 /// shape then adds only a few percent.
-const MIN_REPEATED_BYTES: usize = 1024;
+pub(super) const MIN_REPEATED_BYTES: usize = 1024;
 /// Number of hashes that must have had a set of names, however long these are.
-const MIN_REPEATS: u32 = 4;
+pub(super) const MIN_REPEATS: u32 = 4;
 /// Bytes of stored names for each byte of the table.
 const NAME_BYTES_PER_BYTE: usize = 16;
 /// Limits of the number of buckets. A table of the greatest size takes 2 MiB, and is rebuilt in about a millisecond.
@@ -41,7 +41,28 @@ impl Candidates {
     }
 
     /// Counts a hash whose names take `bytes`. Returns true if they are worth a shape now.
-    pub(super) fn count(&mut self, fingerprint: u64, bytes: usize) -> bool {
+    pub(super) fn is_worth_shape(&mut self, fingerprint: u64, bytes: usize) -> bool {
+        let repeats = self.count(fingerprint, bytes);
+        let is_worth = repeats >= MIN_REPEATS
+            && (repeats as usize).saturating_mul(bytes.max(1)) >= MIN_REPEATED_BYTES;
+        if is_worth {
+            self.forget(fingerprint);
+        }
+        is_worth
+    }
+
+    /// Forgets the count of a set that has just been counted.
+    pub(super) fn forget(&mut self, fingerprint: u64) {
+        let check = (fingerprint >> 32) as u32;
+        for candidate in self.bucket(check) {
+            if candidate.check == check {
+                candidate.repeats = 0;
+            }
+        }
+    }
+
+    /// Counts a set of names that takes `bytes`, and returns the number of times that it has occurred.
+    pub(super) fn count(&mut self, fingerprint: u64, bytes: usize) -> u32 {
         self.name_bytes = self.name_bytes.saturating_add(bytes);
         let check = (fingerprint >> 32) as u32;
         let is_place = |candidate: &Candidate| candidate.check == check || candidate.repeats == 0;
@@ -61,16 +82,11 @@ impl Candidates {
         } else if candidate.repeats > 1 {
             // Names that never repeat must not erase the count of a frequent set at once.
             candidate.repeats -= 1;
-            return false;
+            return 0;
         } else {
             *candidate = Candidate { check, repeats: 1 };
         }
-        let is_worth = candidate.repeats >= MIN_REPEATS
-            && (candidate.repeats as usize).saturating_mul(bytes.max(1)) >= MIN_REPEATED_BYTES;
-        if is_worth {
-            candidate.repeats = 0;
-        }
-        is_worth
+        candidate.repeats
     }
 
     /// Forgets a part of the past, and shrinks the table if it is far too large for the rest, or for so many bytes of data.

@@ -95,14 +95,9 @@ impl Packed {
         let mut is_ascending = shape.is_some();
         let mut has_own_names = false;
         for (name, value) in pairs {
-            let index = shape.as_deref().and_then(|shape| {
-                name.with_bytes(|name| {
-                    let is_implied = shape.name(implied) == Some(name);
-                    is_implied
-                        .then_some(implied)
-                        .or_else(|| shape.index_of(name))
-                })
-            });
+            let index = shape
+                .as_deref()
+                .and_then(|shape| shape.index_near(implied, name));
             if let Some(index) = index {
                 is_ascending &= index >= implied;
                 if index != implied {
@@ -369,17 +364,23 @@ impl Packed {
         }
     }
 
-    /// Takes the shape for all names, if there is one.
+    /// Takes the shape for its names, if there is one with which it is smaller.
     pub(super) fn share(&mut self, shapes: &mut Shapes, seed: HashSeed) {
         let Some(shape) = shapes.find(self.iter().map(|(name, _)| name), seed) else {
             return;
         };
-        if let Some(former) = self.0.shape() {
+        let former = self.0.shape();
+        if former.is_some_and(|former| std::ptr::eq(former, &*shape)) {
+            return;
+        }
+        let (mut shared, _) = Packed::of(self.iter(), self.bytes().len(), Some(shape.clone()));
+        if let Some(former) = former.filter(|_| !shared.has_own_names()) {
             shapes.note_growth(former, &shape, seed);
         }
-        let (mut shared, _) = Packed::of(self.iter(), self.bytes().len(), Some(shape));
-        shared.set_wide(self.is_wide());
-        *self = shared;
+        if shared.bytes().len() <= self.bytes().len() {
+            shared.set_wide(self.is_wide());
+            *self = shared;
+        }
     }
 
     /// Returns a hash with other fields, and the shape of this one. Invariant: the names are distinct, and a hash can hold the pairs.

@@ -76,6 +76,20 @@ impl Shape {
             .position(|(index, own)| own.mark == mark && self.name(index) == Some(name))
     }
 
+    /// As [`Shape::index_of`], but faster if the name is at the index `likely`.
+    #[inline]
+    pub(super) fn index_near(&self, likely: usize, name: Text<'_>) -> Option<usize> {
+        name.with_bytes(|name| {
+            let is_there = self.name(likely) == Some(name);
+            is_there.then_some(likely).or_else(|| self.index_of(name))
+        })
+    }
+
+    /// Iterates over the names in their order.
+    pub(super) fn names(&self) -> impl Iterator<Item = Text<'_>> {
+        (0..).map_while(|index| self.name(index)).map(Text::Bytes)
+    }
+
     /// True if the first names are those of `other`.
     pub(super) fn extends(&self, other: &Shape) -> bool {
         (0..other.names.len()).all(|index| self.name(index) == other.name(index))

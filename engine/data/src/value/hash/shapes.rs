@@ -20,6 +20,8 @@ use crate::table::hash::{HashSeed, hash};
 pub struct Shapes {
     known: HashTable<Known>,
     candidates: Candidates,
+    /// Counts single names, each beside an anchor; see [`super::similar`].
+    pub(super) neighbors: Candidates,
     /// The bytes of all shapes of the server. No hash's size includes them.
     account: Arc<AtomicU64>,
 }
@@ -41,19 +43,20 @@ impl Shapes {
 
     /// Memory in bytes, without the shapes.
     pub fn allocated(&self) -> usize {
-        self.known.allocation_size() + self.candidates.allocated()
+        self.known.allocation_size() + self.candidates.allocated() + self.neighbors.allocated()
     }
 
     /// Frees what is too large for a shard with so many bytes of data. To be called periodically.
     pub fn fit_to(&mut self, data_bytes: usize) {
         self.candidates.fit_to(data_bytes);
+        self.neighbors.fit_to(data_bytes);
         // A living shape has more bytes than entries here.
         if self.known.len() as u64 > self.account.load(Relaxed) {
             self.forget_dead();
         }
     }
 
-    /// Returns the shape for a hash with these names, if enough hashes have had them.
+    /// Returns the shape for a hash with these names, if enough hashes have had them or most of them.
     #[inline]
     pub(super) fn find<'n>(
         &mut self,
@@ -61,28 +64,39 @@ impl Shapes {
         seed: HashSeed,
     ) -> Option<Arc<Shape>> {
         let (fingerprint, bytes) = fingerprint(names.clone(), seed);
-        let known = self.known.find(fingerprint, Known::has(fingerprint));
-        if let Some(shape) = known.and_then(|known| known.shape.upgrade()) {
+        if let Some(shape) = self.get(fingerprint) {
             return Some(shape);
         }
-        if !self.candidates.count(fingerprint, bytes) {
-            return None;
+        if !self.candidates.is_worth_shape(fingerprint, bytes) {
+            return self.find_similar(names, bytes, seed);
         }
-        let shape = Arc::new(Shape::of(names, &self.account)?);
+        let shape = self.create(names)?;
         self.enter(fingerprint, &shape);
         Some(shape)
+    }
+
+    #[inline]
+    pub(super) fn get(&self, fingerprint: u64) -> Option<Arc<Shape>> {
+        let known = self.known.find(fingerprint, Known::has(fingerprint))?;
+        known.shape.upgrade()
+    }
+
+    pub(super) fn create<'n>(
+        &self,
+        names: impl ExactSizeIterator<Item = Text<'n>>,
+    ) -> Option<Arc<Shape>> {
+        Shape::of(names, &self.account).map(Arc::new)
     }
 
     /// Notes that a hash has outgrown its shape. Later hashes begin with the longer one, so those that grow field by field need no
     /// shape for each step.
     pub(super) fn note_growth(&mut self, from: &Shape, to: &Arc<Shape>, seed: HashSeed) {
         if to.extends(from) {
-            let names = (0..).map_while(|index| from.name(index)).map(Text::Bytes);
-            self.enter(fingerprint(names, seed).0, to);
+            self.enter(fingerprint(from.names(), seed).0, to);
         }
     }
 
-    fn enter(&mut self, fingerprint: u64, shape: &Arc<Shape>) {
+    pub(super) fn enter(&mut self, fingerprint: u64, shape: &Arc<Shape>) {
         let shape = Arc::downgrade(shape);
         if let Some(known) = self.known.find_mut(fingerprint, Known::has(fingerprint)) {
             known.shape = shape;

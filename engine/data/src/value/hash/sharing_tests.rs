@@ -185,14 +185,15 @@ fn names_that_repeat_seldom_get_no_shape() {
 #[test]
 fn shapes_without_hashes_take_no_growing_memory() {
     let mut home = Home::default();
-    for first in 0..300 {
+    for first in (0..300).map(|set| set * 40) {
         assert!(repeated(&mut home, &record(first..first + 40)).shared_bytes() > 0);
     }
-    assert!(
-        home.shapes.allocated() < 4500,
-        "{}",
-        home.shapes.allocated()
-    );
+    let of_sets = home.shapes.allocated() - home.shapes.neighbors.allocated();
+    assert!(of_sets < 4500, "{of_sets}");
+    // The counts of single names follow the recent writes, and the data.
+    home.shapes.fit_to(1000);
+    let all = home.shapes.allocated();
+    assert!(all < 4500, "{all}");
 }
 
 #[test]
@@ -229,13 +230,62 @@ fn the_order_of_the_hashes_hardly_matters() {
         let mut home = Home::default();
         let turns = 0..TENANTS * EACH;
         let hashes = Vec::from_iter(turns.map(|turn| home.create(&records[tenant_of(turn)], 20)));
-        let sizes = hashes
-            .iter()
-            .map(|hash| hash.allocated() + hash.shared_bytes());
-        sizes.sum::<usize>() as f64
+        bytes_of(&hashes) as f64
     };
     let ratio = bytes(|turn| turn % TENANTS) / bytes(|turn| turn / EACH);
     assert!(ratio < 1.15, "{ratio}");
+}
+
+/// The memory of hashes, with their shapes.
+fn bytes_of(hashes: &[Hash]) -> usize {
+    let sizes = hashes
+        .iter()
+        .map(|hash| hash.allocated() + hash.shared_bytes());
+    sizes.sum()
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
+fn a_load_shares_the_names_of_hashes_that_have_gained_or_lost_fields() {
+    for (fields, gained, lost) in [(16, 1, 0), (16, 8, 0), (40, 0, 4), (40, 2, 15), (6, 1, 1)] {
+        let mut home = Home::default();
+        let mut random = Random::new(1);
+        let mut changed = |turn: usize| {
+            let mut hash = home.create(&record(0..fields), fields);
+            let own = (0..gained).map(|at| 100 + turn * gained + at);
+            home.set_all(&mut hash, &record(own));
+            for (name, _) in record((0..lost).map(|_| random.below(fields as u64) as usize)) {
+                hash.remove(&name, NOW);
+            }
+            hash
+        };
+        let running = Vec::from_iter((0..4000).map(&mut changed));
+        let mut restarted = Home::default();
+        let loaded = Vec::from_iter(running.iter().map(|hash| {
+            let pack = hash.listpack().expect("it is small");
+            Hash::from_listpack(pack, &mut restarted.rules()).expect("it is valid")
+        }));
+        assert!(running.iter().map(pairs_of).eq(loaded.iter().map(pairs_of)));
+        let ratio = bytes_of(&loaded) as f64 / bytes_of(&running) as f64;
+        assert!(ratio < 1.2, "{fields} + {gained} - {lost}: {ratio}");
+    }
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
+fn names_that_are_frequent_but_seldom_together_cost_nothing() {
+    for different in [60, 300, 3000, 30_000] {
+        let mut home = Home::default();
+        let mut random = Random::new(1);
+        let mut drawn = |_| record((0..20).map(|_| random.below(different) as usize));
+        let records = Vec::from_iter((0..4000).map(&mut drawn));
+        let sharing = Vec::from_iter(records.iter().map(|pairs| home.create(pairs, 20)));
+        let alone = records
+            .iter()
+            .map(|pairs| Home::default().create(pairs, 20));
+        let ratio = bytes_of(&sharing) as f64 / bytes_of(&Vec::from_iter(alone)) as f64;
+        assert!(ratio < 1.01, "{different}: {ratio}");
+    }
 }
 
 #[test]
