@@ -10,7 +10,7 @@ use super::PROGRAM;
 const SEEDS: u64 = 200;
 
 /// Seeds beyond [`SEEDS`] that reach rare states.
-const RARE: [u64; 17] = [
+const RARE: [u64; 19] = [
     242,    // A FAILOVER to a replica with priority 0.
     1678,   // A promotion while a replica with newer data is starting.
     1858,   // A primary and its successor that follow each other.
@@ -28,6 +28,8 @@ const RARE: [u64; 17] = [
     106468, // A promoted replica that fetches newer data, and so follows its own replica.
     109266, // A member that is shut down at the very end of its load.
     111652, // A replica whose AOF has lost the label of its first write.
+    300473, // Sharded messages for a node that is cut off while their slot moves there and back.
+    300575, // A kill after a diskless load, with no write since.
 ];
 
 fn assert_no_violation(reports: impl IntoIterator<Item = (u64, Report)>) {

@@ -97,8 +97,11 @@ pub(crate) fn needs_person(plan: &Plan, history: &History) -> bool {
         };
         let left = Vec::from_iter(shard.iter().copied().filter(|server| !is_lost(*server)));
         // A server that was killed returns as a new member. An acknowledged write shows that the group has got over earlier kills.
-        let has_lost_two_members = |queue: usize| {
-            let writes = history.writes.iter().filter(|write| write.queue == queue);
+        let has_lost_two_members = |queue: Option<usize>| {
+            let writes = history
+                .writes
+                .iter()
+                .filter(|write| Some(write.queue) == queue);
             let last_write = writes.filter_map(|write| write.outcome.time()).max();
             let since = last_write.unwrap_or_default().saturating_sub(ENLISTING)..=Time::MAX;
             let has_failed = |server: &&usize| {
@@ -108,14 +111,24 @@ pub(crate) fn needs_person(plan: &Plan, history: &History) -> bool {
             };
             shard.iter().filter(has_failed).count() >= 2
         };
-        let mut queues = (0..plan.queues().len())
-            .filter(|queue| shard.contains(&history.primary_of(*queue).unwrap_or(*queue)));
+        let queues = Vec::from_iter(
+            (0..plan.queues().len())
+                .filter(|queue| shard.contains(&history.primary_of(*queue).unwrap_or(*queue))),
+        );
+        let lacks_members = match queues[..] {
+            // No worker writes to such a shard, but the cluster is down while it can't elect a primary.
+            [] => left.len() < shard.len() && has_lost_two_members(None),
+            _ => {
+                left.len() < 2
+                    || queues
+                        .iter()
+                        .any(|queue| has_lost_two_members(Some(*queue)))
+            }
+        };
         let can_lead = |server: &usize| {
             plan.servers[*server].is_eligible && !history.replaced.contains(server)
         };
-        !left.iter().any(can_lead)
-            || plan.confirms_writes
-                && queues.any(|queue| left.len() < 2 || has_lost_two_members(queue))
+        !left.iter().any(can_lead) || plan.confirms_writes && lacks_members
     })
 }
 
