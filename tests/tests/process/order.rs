@@ -78,7 +78,7 @@ fn a_command_that_needs_all_locks_does_not_divide_its_transaction() {
             "MULTI",
             "INCR first",
             "REPLICAOF NO ONE",
-            "ROLE",
+            "PING",
             "INCR second",
             "EXEC",
         ] {

@@ -357,29 +357,45 @@ fn a_write_that_is_queued_behind_failover_reaches_the_new_primary() {
 
 #[test]
 #[ignore = "starts processes"]
-fn administrative_commands_stay_behind_a_change_of_the_role() {
+fn a_write_that_is_queued_behind_a_promotion_reaches_the_replicas() {
     let mut pair = Pair::start([false, false]);
-    let commands = ["REPLICAOF NO ONE", "ROLE", "GET k"];
+    let last = start_replica(false, &pair.replica);
+    let mut at_last = connect(last.address());
+    until_linked(&mut at_last);
+    assert!(ask(&mut pair.at_replica, "CONFIG SET replica-read-only no").is_ok());
+    let commands = ["EXISTS k", "REPLICAOF NO ONE", "ROLE", "INCR k"];
     let replies = transact(&mut pair.at_replica, &commands);
+    assert_eq!(replies[0], Reply::Integer(0));
+    assert!(replies[1].is_ok());
     assert_eq!(
-        replies[1].elements()[0],
+        replies[2].elements()[0],
         Reply::Bulk(Some(b"master".into()))
     );
+    until("the write has arrived", || {
+        ask(&mut at_last, "GET k").number() == Some(1)
+    });
 }
 
 #[test]
 #[ignore = "starts processes"]
-fn a_reload_drops_no_write_that_is_queued_behind_it() {
+fn a_transaction_that_no_order_keeps_whole_is_refused() {
     let server = Server::with_options(2, OPTIONS);
     let mut client = connect(server.address());
     assert!(ask(&mut client, "SAVE").is_ok());
-    for reload in ["DEBUG RELOAD NOSAVE", "DEBUG LOADAOF"] {
-        let replies = format!("{:?}", transact(&mut client, &[reload, "SET k 1"]));
-        assert!(replies.contains("replaces the data"), "{replies}");
-        assert_eq!(ask(&mut client, "MGET k").numbers(), [Some(1)]);
-    }
-    transact(&mut client, &["SET k 2", "DEBUG RELOAD NOSAVE"]);
-    assert_eq!(ask(&mut client, "MGET k").numbers(), [None]);
+    let mut assert_refused = |commands: &[&str]| {
+        commands
+            .iter()
+            .for_each(|command| _ = client.queue(command));
+        let reply = format!("{:?}", flush(client.queue("EXEC")).last());
+        assert!(reply.contains("would divide it"), "{commands:?}: {reply}");
+        assert_eq!(ask(&mut client, "DBSIZE").number(), Some(0));
+    };
+    assert_refused(&["MULTI", "SET a 1", "DEBUG RELOAD NOSAVE", "SET b 1"]);
+    assert_refused(&["MULTI", "SET a 1", "DEBUG RELOAD", "HELLO 3", "SET b 1"]);
+    assert_refused(&["WATCH a", "MULTI", "DEBUG LOADAOF", "SET a 1"]);
+    transact(&mut client, &["SET a 1", "DEBUG RELOAD NOSAVE"]);
+    transact(&mut client, &["DEBUG RELOAD NOSAVE", "SET b 1"]);
+    assert_eq!(ask(&mut client, "MGET a b").numbers(), [None, Some(1)]);
 }
 
 /// A primary that has got no reply asks again. After a refusal it would stay a primary beside its successor.

@@ -9,7 +9,6 @@ use std::sync::atomic::Ordering;
 
 /// DEBUG LOADAOF
 pub(super) fn load(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    call.connection.transaction.check_nothing_ran_ahead()?;
     reload_log(call.core, call.waiting);
     Ok(Answered::Later)
 }

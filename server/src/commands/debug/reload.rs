@@ -38,9 +38,6 @@ pub(super) fn reload(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'
             _ => return Err(UNKNOWN),
         }
     }
-    if !reload.saves {
-        call.connection.transaction.check_nothing_ran_ahead()?;
-    }
     reload_data(&mut call.core.context, reload, call.waiting);
     Ok(Answered::Later)
 }

@@ -2,7 +2,7 @@
 
 use super::assembly::{Assembly, Locks};
 use super::queue::QueuedCommand;
-use super::sequence::Sequence;
+use super::sequence::{Circumstances, Sequence};
 use super::steps;
 use super::watch::end_watch;
 use crate::commands::call::Answered;
@@ -42,11 +42,19 @@ impl ServerCore {
                 "EXECABORT Transaction discarded because of previous errors.",
             ));
         }
+        let has_steps = queue.commands.iter().any(needs_steps);
+        let mut sequence = Sequence::default();
+        if has_steps {
+            let circumstances = Circumstances {
+                is_watching: connection.transaction.watched_keys() > 0,
+                is_replica: context.settings.replication.replicaof.is_some(),
+            };
+            sequence = Sequence::arrange(&mut queue.commands, circumstances)
+                .inspect_err(|_| end_watch(context, connection))?;
+        }
         let request = next_request(context, connection);
         let watching = connection.transaction.state().take_watching();
-        let mut sequence = Sequence::default();
-        let locks = if queue.commands.iter().any(needs_steps) {
-            sequence = Sequence::arrange(&mut queue.commands);
+        let locks = if has_steps {
             steps::lock(context, request, watching, &queue.commands)
         } else {
             admit_for_shards(context, connection, &mut queue.commands);

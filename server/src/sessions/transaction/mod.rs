@@ -21,7 +21,6 @@ pub(crate) mod watch;
 use crate::sessions::Connection;
 use assembly::{Assembly, Locks};
 use engine::command::args::Args;
-use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::table::CommandId;
 use engine::order::Exclusive;
@@ -170,18 +169,6 @@ impl ClientTransaction {
         if let Some(queue) = self.queue_mut() {
             queue.has_failed = true;
         }
-    }
-
-    /// Refuses a command that replaces the data, if it runs after commands on keys that were queued behind it. It would drop their
-    /// writes, and their reads would have missed the new data.
-    pub(crate) fn check_nothing_ran_ahead(&self) -> Result<(), CommandError> {
-        let assembly = self.0.as_ref().and_then(|state| state.assembly.as_ref());
-        if assembly.is_some_and(|assembly| assembly.sequence.is_changed()) {
-            return Err(CommandError::new(
-                "ERR This command replaces the data, so queue it after the transaction's commands on keys",
-            ));
-        }
-        Ok(())
     }
 
     /// The command that a running EXEC runs in this place.

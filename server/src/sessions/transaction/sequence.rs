@@ -1,15 +1,36 @@
 //! The order in which the commands of a transaction run.
 //!
-//! A command that changes the role of the server or reloads its data takes all locks itself, so its transaction has to release them
-//! first. Other clients would then see half of the transaction, and a write after that gap could meet a server that is no primary any
-//! more. So such a command runs after the transaction's last command on keys. The administrative commands that follow it wait with
-//! it, as CONFIG REWRITE has to save the new role.
+//! A command that changes the role of the server, reloads its data or changes its cluster takes all locks itself, so its transaction has
+//! to release them meanwhile. If it is queued between commands on keys, other clients would see half of the transaction. So it moves to
+//! the side on which these commands keep their results and reach the replicas. If there is no such side, the transaction is refused.
 
 use super::exec::is_session;
 use super::queue::QueuedCommand;
-use engine::command::flags::{Acl, Flags};
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
 use engine::command::head::Route;
+use engine::command::table::table;
 use engine::command::traits::Traits;
+
+const DIVIDED: CommandError = CommandError::new(
+    "EXECABORT Transaction discarded because of: a command that changes the role, the cluster or all data would divide it. Queue that \
+     command last",
+);
+
+/// The side of a transaction's commands on keys to which a command moves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Side {
+    Before,
+    After,
+}
+
+/// The facts that decide on the order, apart from the commands.
+#[derive(Clone, Copy)]
+pub(super) struct Circumstances {
+    /// True if keys are watched. Their check counts as the first command on keys.
+    pub(super) is_watching: bool,
+    pub(super) is_replica: bool,
+}
 
 /// For each command in the order of running, its position in the client's queue. It is empty if both orders are the same.
 #[derive(Debug, Default)]
@@ -17,30 +38,51 @@ pub(super) struct Sequence(Vec<usize>);
 
 impl Sequence {
     /// Sorts `queue` into the order in which its commands run.
-    pub(super) fn arrange(queue: &mut Vec<QueuedCommand>) -> Self {
-        let first_delayed = queue.iter().position(awaits_locks);
-        let last_on_keys = queue.iter().rposition(uses_keys);
-        let Some((first, last)) = first_delayed.zip(last_on_keys) else {
-            return Sequence::default();
+    ///
+    /// # Errors
+    /// No order keeps the commands on keys together, and gives all commands their results.
+    pub(super) fn arrange(
+        queue: &mut Vec<QueuedCommand>,
+        circumstances: Circumstances,
+    ) -> Result<Self, CommandError> {
+        let Some(last) = queue.iter().rposition(uses_keys) else {
+            return Ok(Sequence::default());
         };
-        if last < first {
-            return Sequence::default();
+        // A write that runs after FAILOVER could meet a server that has handed over its role already.
+        let begins = |queued: &QueuedCommand| uses_keys(queued) || is_named(queued, "failover");
+        let first = match queue.iter().position(begins) {
+            Some(first) if !circumstances.is_watching => first,
+            _ => 0,
+        };
+        let mut dividing = (first..last).filter(|at| awaits_locks(&queue[*at]));
+        let Some(first_dividing) = dividing.next() else {
+            return Ok(Sequence::default());
+        };
+        let side = side_of(&queue[first_dividing], circumstances).ok_or(DIVIDED)?;
+        let passed = match side {
+            Side::Before => first..=dividing.next_back().unwrap_or(first_dividing),
+            Side::After => first_dividing..=last,
+        };
+        // Any other command, such as INFO or AUTH, could tell that the order has changed.
+        let is_indifferent = |queued: &QueuedCommand| {
+            if awaits_locks(queued) {
+                return side_of(queued, circumstances) == Some(side);
+            }
+            uses_keys(queued) || queued.prepared.command.row.has(Traits::PRIVATE)
+        };
+        if !queue[passed.clone()].iter().all(is_indifferent) {
+            return Err(DIVIDED);
         }
         let mut numbered = Vec::from_iter(std::mem::take(queue).into_iter().enumerate());
-        numbered[first..=last].sort_by_key(|(_, queued)| is_delayed(queued));
+        numbered[passed].sort_by_key(|(_, queued)| awaits_locks(queued) == (side == Side::After));
         let positions;
         (positions, *queue) = numbered.into_iter().unzip();
-        Sequence(positions)
-    }
-
-    /// True if some commands run before others that were queued earlier.
-    pub(super) fn is_changed(&self) -> bool {
-        !self.0.is_empty()
+        Ok(Sequence(positions))
     }
 
     /// Sorts `replies` from the order of running into that of the client's queue.
     pub(super) fn restore(&self, replies: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
-        if !self.is_changed() {
+        if self.0.is_empty() {
             return replies;
         }
         let mut restored = vec![Vec::new(); replies.len()];
@@ -66,11 +108,19 @@ fn uses_keys(queued: &QueuedCommand) -> bool {
     !awaits_locks(queued) && (!is_session(queued) || writes)
 }
 
-/// True if a command stays behind an earlier one that awaits the locks. Commands such as SELECT and SCRIPT LOAD do not, as later
-/// commands on keys depend on them.
-fn is_delayed(queued: &QueuedCommand) -> bool {
-    let categories = queued.prepared.command.row.acl;
-    let is_administrative = categories.intersects(Acl::ADMIN.union(Acl::DANGEROUS))
-        || queued.prepared.command.row.flags.contains(Flags::ADMIN);
-    awaits_locks(queued) || is_administrative && !uses_keys(queued)
+/// The side for a command that awaits the locks. Commands on keys run while the server is the primary. None if the command depends on
+/// the keys or replaces them.
+fn side_of(queued: &QueuedCommand, circumstances: Circumstances) -> Option<Side> {
+    let args = queued.args.as_args();
+    let sets_role = is_named(queued, "replicaof") || is_named(queued, "slaveof");
+    if sets_role && circumstances.is_replica && args.is(1, "no") && args.is(2, "one") {
+        return (!circumstances.is_watching).then_some(Side::Before);
+    }
+    let keeps_data = is_named(queued, "debug|reload") && args.len() == 2;
+    (sets_role || keeps_data || is_named(queued, "failover")).then_some(Side::After)
+}
+
+/// True for the command with this name, which is one that awaits the locks.
+fn is_named(queued: &QueuedCommand, name: &str) -> bool {
+    awaits_locks(queued) && table().full_name(queued.command).to_string() == name
 }

@@ -6,8 +6,8 @@
 //!
 //! Each step begins when the one before has ended, with the user, database and protocol that the connection has by then. The locks
 //! keep other clients from the keys, and the [isolation](crate::sessions::turns) from all else. A command that changes the role of
-//! the server or loads its data needs the locks itself, so the transaction gives them up for that step. By then all its
-//! commands on keys [have run](super::sequence).
+//! the server or loads its data needs the locks itself, so the transaction gives them up for that step. Its commands on
+//! keys are all [on one side](super::sequence) of that step.
 //!
 //! A transaction with administrative commands first [closes the gates](crate::sessions::admitted), so that no admitted command waits
 //! behind its locks. It does not wait for a query or SCAN that has begun, as these may wait for other servers.
