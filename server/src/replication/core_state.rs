@@ -40,6 +40,8 @@ pub(crate) struct CoreReplication {
     pub(super) role_requests: RoleRequests,
     /// On core 0: the number of changes of role that have begun and not ended.
     pub(super) role_changes: usize,
+    /// On core 0: the history that this server followed until its last promotion.
+    pub(super) left_history: Option<replication::ReplicationId>,
     /// On core 0: the work for the life cycle.
     pub(super) life: super::lifecycle::Driver,
     /// On core 0: the link to the primary.

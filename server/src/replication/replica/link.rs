@@ -52,6 +52,8 @@ pub(crate) struct Followed {
     /// True if the primary's history does not contain the data, since it requires a full resync that is not complete. The
     /// offset then says nothing about how new the data is.
     pub(super) is_unrelated: bool,
+    /// The history that this server followed until its last promotion.
+    pub(super) left_history: Option<replication::ReplicationId>,
     pub(super) store: Option<Store>,
     /// History and offset of a snapshot that was received completely and is being stored or loaded.
     pub(super) arriving: Option<Known>,
@@ -93,6 +95,7 @@ impl Followed {
             applying,
             is_resumable,
             is_unrelated: false,
+            left_history: None,
             store: None,
             arriving: None,
             attempt: 0,

@@ -85,6 +85,7 @@ impl CoreReplication {
             Some(primary) => self.begin_to_follow(context, primary, former),
             // There may be no link to a primary yet, if REPLICAOF NO ONE came right after another REPLICAOF.
             None if context.process.replication.following.is_replica() => {
+                self.left_history = Some(context.process.replication.history().id());
                 begin_own_history(context);
                 self.announce_version(context);
             }
@@ -114,6 +115,7 @@ impl CoreReplication {
         resign_as_member(context);
         let mut followed = Followed::new(primary, applying, is_resumable);
         followed.is_unrelated = is_unrelated;
+        followed.left_history = self.left_history;
         if self.role_changes > 0 {
             // An overlapping change will replace this link, and relies on having stopped the stream.
             followed.link.stop();

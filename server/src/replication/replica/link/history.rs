@@ -17,7 +17,9 @@ pub(super) fn expect_copy(
 ) {
     followed.is_unrelated = true;
     // Subscribers outlast a failover or restart, in which they may miss messages.
-    if id.has_primary_of(context.process.replication.history().id()) {
+    let own = context.process.replication.history().id();
+    let mut followed_histories = [own].into_iter().chain(followed.left_history);
+    if followed_histories.any(|history| id.has_primary_of(history)) {
         context.tell_all(crate::forwarding::note_skipped_stream);
     }
 }
