@@ -4,8 +4,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use darter_tests::real::crowd::{ask, connect};
+use darter_tests::real::filling::bytes;
 use darter_tests::real::replicas::{count, until};
 use darter_tests::real::{Client, Reply, Server};
+use data::resp::info::field;
 
 const LIMIT: u64 = 12 << 20;
 
@@ -145,8 +147,12 @@ fn the_count_of_data_agrees_with_the_allocator() {
     for (number, command) in commands.into_iter().enumerate() {
         for keys in [20_000, 2000, 20] {
             let measure = |client: &mut Client| {
-                [data_bytes(client), count(client, "memory", "used_memory")]
-                    .map(|bytes| bytes as f64)
+                // The counts of field names are no data, and shrink seconds after the hashes were written.
+                let names = ["used_memory_data", "used_memory", "mem_databases"];
+                let info = String::from_utf8(bytes(ask(client, "INFO memory"))).unwrap();
+                let [data, used, beside_data]: [f64; 3] =
+                    names.map(|name| field(&info, name).unwrap().parse().unwrap());
+                [data, used - beside_data]
             };
             let before = measure(&mut client);
             let word = |word, at: u64| match word {
