@@ -136,7 +136,8 @@ impl<'a> WriteTrace<'a> {
     /// The rule that a takeover has broken, and what the new primary has done. Another server takes over at the time `replaced`.
     fn fault_in(&self, takeover: &Takeover<'_>, replaced: Time) -> Option<(Rule, String)> {
         // A server of a pair or a chain restarts in the role in which it was last seen, which may be outdated.
-        let has_chosen_role = takeover.is_promotion || self.plan.layout.fails_over();
+        let has_chosen_role = self.plan.layout.fails_over()
+            || takeover.is_promotion && !self.may_be_on_former_primary(takeover);
         if has_chosen_role && self.is_without_fault_until(takeover.first_seen.time) {
             return Some((
                 Rule::PlannedChange,
@@ -190,6 +191,17 @@ impl<'a> WriteTrace<'a> {
                     Rule::NoOlderData,
                     format!("has returned without it, and {name} has copied that"),
                 )
+            })
+        })
+    }
+
+    /// True if another server has restarted as a primary between a promotion and the write.
+    fn may_be_on_former_primary(&self, takeover: &Takeover<'_>) -> bool {
+        let mut others = (0..self.plan.servers.len()).filter(|server| *server != takeover.server);
+        others.any(|server| {
+            self.history.observations[server].iter().any(|seen| {
+                let started = self.history.lives[server][seen.life].started;
+                seen.primary.is_none() && (takeover.begun..self.acknowledged).contains(&started)
             })
         })
     }

@@ -63,7 +63,9 @@ fn attempt(shared: &Shared, slot: u16, target: &mut usize, pause: Duration) -> O
         while let Some(key) = next_key(shared, source.node, slot)? {
             let host = shared.host(destination.node);
             let text = format!("MIGRATE {host} {PORT} {key} 0 1000 REPLACE");
+            let sent = now();
             command(shared, source.node, &text).time()?;
+            shared.history.borrow_mut().other_writes.push(sent);
             sleep(pause);
         }
         set_slot(destination, "NODE", destination)?;
