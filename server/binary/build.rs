@@ -13,16 +13,15 @@ fn main() {
     }
 }
 
-/// After each sleep the processor has to look up every page of code again. Scattered, a request's code takes about a hundred.
+/// After each sleep the processor has to look up every page of code again. Scattered, a request's code takes about a hundred, and the
+/// kernel keeps 64 KiB resident around each function.
 fn gather_hot_functions() -> Option<()> {
-    let names = include_str!("hot-functions.txt")
+    let patterns = include_str!("hot-functions.txt")
         .lines()
         .filter(|line| !line.starts_with('#'));
-    let mut sections = String::new();
-    for (parent, name) in names.filter_map(|line| line.split_once("::")) {
-        // Each function has a section with its mangled path, in which a name follows its length.
-        sections += &format!("*(.text._*{parent}*{}{name}*)\n", name.len());
-    }
+    // Each function has a section that is named after its symbol.
+    let rule = |pattern| format!("*(.text.{pattern} .text.unlikely.{pattern})\n");
+    let sections = String::from_iter(patterns.map(rule));
     let script = Path::new(&env::var_os("OUT_DIR")?).join("hot.ld");
     std::fs::write(
         &script,
