@@ -2,6 +2,7 @@
 
 pub(crate) mod connection;
 pub(in crate::replication) mod history;
+mod moved_primary;
 
 use self::connection::{connect, disconnect};
 use self::history::{expect_copy, is_stranger, keep_stream_from, resume_history};
@@ -84,6 +85,8 @@ pub(crate) struct Followed {
     /// End of the wait for a place in the list of members, after the first link or a full sync.
     listing_due: Option<SteadyMillis>,
     reported: Option<(SteadyMillis, LinkState)>,
+    /// The earliest time at which the name of a silent primary is looked up again.
+    next_lookup: SteadyMillis,
 }
 
 impl Followed {
@@ -113,6 +116,7 @@ impl Followed {
             lost: None,
             listing_due: None,
             reported: None,
+            next_lookup: SteadyMillis(0),
         }
     }
 
@@ -268,6 +272,9 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
     if !is_starting && !is_finishing && !followed.is_leaving {
         take_restored(context, &mut followed);
         followed.link.tick(context.steady, timeout, &mut actions);
+        if !is_behind {
+            moved_primary::follow_name(context, &mut followed);
+        }
     }
     carry_out(core, &mut followed, actions);
     if followed.awaits_stream && has_stream_begun(&core.context, &followed) {

@@ -10,7 +10,7 @@ use super::PROGRAM;
 const SEEDS: u64 = 200;
 
 /// Seeds beyond [`SEEDS`] that reach rare states.
-const RARE: [u64; 20] = [
+const RARE: [u64; 21] = [
     242,    // A FAILOVER to a replica with priority 0.
     1678,   // A promotion while a replica with newer data is starting.
     1858,   // A primary and its successor that follow each other.
@@ -31,6 +31,7 @@ const RARE: [u64; 20] = [
     300473, // Sharded messages for a node that is cut off while their slot moves there and back.
     300575, // A kill after a diskless load, with no write since.
     303805, // Subscribers of a replica that is detached, emptied, and attached to the same primary again.
+    306153, // A primary that returns at a new address, while a replica's old connection stays silent.
 ];
 
 fn assert_no_violation(reports: impl IntoIterator<Item = (u64, Report)>) {
