@@ -19,6 +19,7 @@
 //!   0x4456  report of a member, ends with a zero      likewise
 //!   0x4457  report on the data, ends with a zero      likewise; see nodes/data_report.rs
 //!   0x4460  records about members, end with a zero    likewise; see nodes/member_records.rs
+//!   0x4461  fingerprints, end with a zero             likewise; see server/reports/src/records/differences.rs
 //! ```
 //!
 //! Type 4 of Redis 8 is a secret of 40 bytes. It is longer than any address, and is skipped like unknown types.
@@ -32,6 +33,7 @@ use crate::nodes::{
 };
 use crate::slots::{Direction, Move, Moves, SlotSet};
 use replication::members::Report;
+use std::sync::Arc;
 
 const HEAD: usize = 8;
 /// Length in bytes of the secret that Redis 8 sends as type 4.
@@ -43,6 +45,9 @@ const NOTE: u16 = 0x4455;
 const REPORT: u16 = 0x4456;
 const DATA: u16 = 0x4457;
 const MEMBER_RECORDS: u16 = 0x4460;
+const FINGERPRINTS: u16 = 0x4461;
+/// Largest length of the fingerprints in bytes, several times that of all that a node sends.
+const MAX_FINGERPRINTS: usize = 16 << 10;
 
 /// Extensions of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,6 +74,8 @@ pub struct Extensions {
     pub data: Option<Box<DataReport>>,
     /// The sender's records for groups with `replicas-before-reply`, such as lost members and fences.
     pub member_records: Option<Box<MemberRecords>>,
+    /// The fingerprints of the sender's settings, which only the server reads.
+    pub fingerprints: Option<Arc<str>>,
 }
 
 impl Extensions {
@@ -109,11 +116,15 @@ impl Extensions {
         if let Some(records) = &self.member_records {
             write_text(MEMBER_RECORDS, &records.to_string(), out);
         }
+        if let Some(line) = &self.fingerprints {
+            write_text(FINGERPRINTS, line, out);
+        }
         let names = usize::from(self.host_name.is_some()) + usize::from(self.name.is_some());
         let others = usize::from(self.group.is_some())
             + usize::from(self.definitions.is_some())
             + usize::from(self.moves.is_some())
             + usize::from(self.member_records.is_some())
+            + usize::from(self.fingerprints.is_some())
             + usize::from(self.note.is_some())
             + usize::from(self.data.is_some())
             + usize::from(self.report.is_some());
@@ -166,6 +177,9 @@ impl Extensions {
                 MEMBER_RECORDS => {
                     let text = String::from_utf8_lossy(until_zero(data));
                     all.member_records = MemberRecords::parse(&text).map(Box::new);
+                }
+                FINGERPRINTS if data.len() <= MAX_FINGERPRINTS => {
+                    all.fingerprints = str::from_utf8(until_zero(data)).ok().map(Arc::from);
                 }
                 MOVES => all.moves = read_moves(Reader(data)),
                 _ => {}

@@ -219,6 +219,9 @@ impl Machine {
         // A PING for a lost node whose address this node has now lacks all of Darter's extensions. It must not erase the report.
         let is_complete = extensions.moves.is_some() || node.contact.delays_elections;
         if is_complete {
+            node.contact
+                .fingerprints
+                .clone_from(&extensions.fingerprints);
             let report = extensions.report.as_deref().cloned();
             node.contact.report = report.map(|report| Box::new((report, self.now.steady)));
         }

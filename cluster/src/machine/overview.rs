@@ -51,6 +51,18 @@ impl Machine {
             .collect()
     }
 
+    /// Sets the fingerprints that this node sends. Returns the address and the fingerprints of each other node that has not failed.
+    pub fn exchange_fingerprints(&mut self, own: Arc<str>) -> Vec<(String, Arc<str>)> {
+        self.table[NodeKey::ME].contact.fingerprints = Some(own);
+        let others = self.table.others().map(|(_, node)| node);
+        let running = others.filter(|node| !node.flags().contains(NodeFlags::FAILED));
+        let with_address = |node: &Node| {
+            let (host, port) = (node.endpoint.address_text(), node.endpoint.main_port());
+            Some((format!("{host}:{port}"), node.contact.fingerprints.clone()?))
+        };
+        running.filter_map(with_address).collect()
+    }
+
     fn describe_node(&self, key: NodeKey, node: &Node) -> NodeInfo {
         let is_me = key == NodeKey::ME;
         let primary = node.primary().and_then(|primary| self.table.get(primary));

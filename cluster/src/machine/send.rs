@@ -188,6 +188,7 @@ impl Machine {
             extensions.group = Some(self.me().group);
             let is_darter = to.is_some_and(|to| !self.table[to].contact.delays_elections);
             extensions.definitions = self.definitions.own.filter(|_| is_darter);
+            extensions.fingerprints = self.me().contact.fingerprints.clone().filter(|_| is_darter);
             extensions.moves = is_darter.then(|| self.moves.clone());
             extensions.data = is_darter.then(|| Box::new(self.own_data_report()));
             extensions.report = self

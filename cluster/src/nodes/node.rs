@@ -56,6 +56,8 @@ pub struct Vote {
 /// Links to a node, and signs of life.
 #[derive(Clone, Debug, Default)]
 pub struct Contact {
+    /// The fingerprints of its settings. In the entry of this node, those that it sends.
+    pub fingerprints: Option<std::sync::Arc<str>>,
     /// Link that this node has opened.
     pub link: Option<LinkId>,
     /// Link that the node has opened.

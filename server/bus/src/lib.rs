@@ -46,6 +46,8 @@ pub trait LocalServer: Send + Sync {
     fn member(&self) -> Option<Member>;
     /// Tells the server the name of its shard, and the number of its replicas.
     fn report_shard(&self, machine: &Machine);
+    /// Gives the machine the fingerprints of the server's settings, and the server those of the other nodes.
+    fn exchange_fingerprints(&self, machine: &mut Machine);
     /// Tells a member what the cluster knows about its group.
     fn advise(&self, machine: &Machine);
 }

@@ -105,7 +105,14 @@ fn about(row: &Parameter) -> String {
     } else {
         ""
     };
-    format!("{}{origin}", row.about.trim())
+    let agreement = if row.marks.has(Marks::SAME_EVERYWHERE) {
+        " Must agree on all servers."
+    } else if row.marks.has(Marks::SAME_IN_SHARD) {
+        " Must agree with the replicas."
+    } else {
+        ""
+    };
+    format!("{}{agreement}{origin}", row.about.trim())
 }
 
 fn heading(topic: &str) -> String {

@@ -19,7 +19,7 @@ impl Marks {
     /// Takes any number of words and checks the number itself.
     pub const MULTI: Self = Self(1 << 3);
     /// Its value is kept out of logs, MONITOR and the slow log.
-    pub(crate) const SECRET: Self = Self(1 << 4);
+    pub const SECRET: Self = Self(1 << 4);
     /// Can't be changed while a data set is loaded.
     pub(crate) const NOT_LOADING: Self = Self(1 << 5);
     /// Names an external resource such as a file, so that setting the same value again counts as a change.
@@ -34,6 +34,13 @@ impl Marks {
 
     /// A list to which each further line of the configuration adds. An empty word clears it. Includes [`Marks::MULTI`].
     pub(crate) const LIST: Self = Self(1 << 10).and(Self::MULTI);
+
+    /// Must be the same on all servers of a group or cluster. Otherwise a failover or a move of slots changes what clients get.
+    pub const SAME_EVERYWHERE: Self = Self(1 << 11);
+    /// Must be the same on a primary and its replicas. The shards of a cluster may differ in it.
+    pub const SAME_IN_SHARD: Self = Self(1 << 12);
+    /// Names an address, a file or the role of one server, so its value does not suit another server.
+    pub const LOCAL: Self = Self(1 << 13);
 
     /// Union of both sets.
     pub const fn and(self, other: Self) -> Self {

@@ -536,7 +536,7 @@ mod tests {
             let row = catalogue::rows().nth(row).expect("the index is valid");
             let mut settings = Settings::default();
             let words: Vec<&[u8]> = value.split(' ').map(str::as_bytes).collect();
-            if row.name != "logfile" && row.assign(&mut settings, &words).is_ok() {
+            if !["logfile", "audit-log-file"].contains(&row.name) && row.assign(&mut settings, &words).is_ok() {
                 let new = text(old.as_bytes(), &settings, &Extras::default());
                 prop_assert_eq!(text(&new, &settings, &Extras::default()), new.clone());
                 settings.settle();

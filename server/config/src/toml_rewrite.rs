@@ -341,7 +341,7 @@ mod tests {
             let old = if full { OLD } else { "" };
             let mut settings = if full { read(OLD.as_bytes()) } else { Settings::default() };
             let words: Vec<&[u8]> = value.split(' ').map(str::as_bytes).collect();
-            if row.name != "logfile" && row.assign(&mut settings, &words).is_ok() {
+            if !["logfile", "audit-log-file"].contains(&row.name) && row.assign(&mut settings, &words).is_ok() {
                 let new = rewritten(old, &settings);
                 prop_assert_eq!(rewritten(&new, &settings), new.clone());
                 settings.settle();

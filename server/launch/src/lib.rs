@@ -122,6 +122,7 @@ pub unsafe fn prepare(
     }
     let log = logging::Target::of(general);
     logging::install(general, log.clone());
+    logging::divert_audit(general, &settings.security);
     // SAFETY: there is one thread, as the caller promises.
     if !unsafe { processors::try_scheduling() } {
         tracing::info!(

@@ -7,6 +7,7 @@
 use crate::log_line::{Field, Line, Style, Value};
 use crate::syslog;
 use config::topic::general::{General, LogFormat, LogLevel, LogTimestampFormat};
+use config::topic::security::{AUDIT_TARGET, Security};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use std::fmt;
@@ -74,6 +75,8 @@ static FORMAT: AtomicU8 = AtomicU8::new(LogFormat::Legacy as u8);
 static TIMESTAMP: AtomicU8 = AtomicU8::new(LogTimestampFormat::Legacy as u8);
 
 static TARGET: OnceLock<Target> = OnceLock::new();
+/// Set with `audit-log-file`.
+static AUDIT_FILE: OnceLock<Target> = OnceLock::new();
 /// Time zone of the process, if it is known. It is read at the start, so that no core waits for its files.
 static ZONE: LazyLock<Option<TimeZone>> = LazyLock::new(|| {
     let zone = TimeZone::try_system().ok();
@@ -106,6 +109,14 @@ pub fn install(general: &General, target: Target) {
     let _ = tracing::subscriber::set_global_default(Lines);
     if let (None, Some(name)) = (&*ZONE, std::env::var_os("TZ")) {
         tracing::warn!("The time zone TZ={name:?} is unknown, so this log is in UTC");
+    }
+}
+
+/// Sends the lines of the audit log to their own file, if they have one.
+pub(crate) fn divert_audit(general: &General, security: &Security) {
+    let name = &security.audit_log_file;
+    if !name.is_empty() {
+        AUDIT_FILE.get_or_init(|| Target::File(general.dir.as_path().join(name.as_path())));
     }
 }
 
@@ -210,15 +221,33 @@ fn write(line: &[u8]) {
     let _ = TARGET.get_or_init(|| Target::Stdout).write(line);
 }
 
+/// Writes a line of the audit log. If its file refuses the line, the log gets it, whatever `loglevel` says.
+fn write_audit(line: &[u8]) {
+    match AUDIT_FILE.get().map(|file| file.write(line)) {
+        Some(Ok(())) => {}
+        Some(Err(error)) => {
+            let mut warning = String::new();
+            // Writing to a String can't fail.
+            let _ = write_warning(
+                &mut warning,
+                format_args!("Can't write the next line to audit-log-file: {error}"),
+            );
+            write(&[warning.as_bytes(), line].concat());
+        }
+        None => write(line),
+    }
+}
+
 struct Lines;
 
 impl Subscriber for Lines {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event() && *metadata.level() <= filter()
+        metadata.is_event() && (*metadata.level() <= filter() || metadata.target() == AUDIT_TARGET)
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
-        Some(filter())
+        // The lines of the audit log are warnings.
+        Some(filter().max(LevelFilter::WARN))
     }
 
     fn event(&self, event: &Event<'_>) {
@@ -228,7 +257,11 @@ impl Subscriber for Lines {
         let mut line = String::new();
         // Writing to a String can't fail.
         let _ = line_of_now(level, &text.message, &text.fields).write(&mut line, &style());
-        write(line.as_bytes());
+        if event.metadata().target() == AUDIT_TARGET {
+            write_audit(line.as_bytes());
+        } else {
+            write(line.as_bytes());
+        }
         if SYSLOG.load(Ordering::Relaxed) {
             syslog::send(level, &text.message);
         }

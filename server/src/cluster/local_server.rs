@@ -62,6 +62,13 @@ impl LocalServer for Process {
         })
     }
 
+    fn exchange_fingerprints(&self, machine: &mut Machine) {
+        let mut differences = self.records.differences.lock();
+        if let Some(own) = differences.own_line.take() {
+            differences.nodes = machine.exchange_fingerprints(own);
+        }
+    }
+
     fn advise(&self, machine: &Machine) {
         let members = &self.replication.members;
         let advice = machine.advice();

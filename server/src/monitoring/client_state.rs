@@ -4,7 +4,7 @@ use reports::records::client_stats::ClientLoad;
 use reports::records::monitor_filter::MonitorFilter;
 use std::sync::Arc;
 
-/// Empty unless the client runs MONITOR or its load is counted.
+/// Empty unless the client runs MONITOR, is audited, or its load is counted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClientMonitoring(Option<Box<Details>>);
 
@@ -16,6 +16,8 @@ pub(super) struct Details {
     time: u64,
     /// The client's load that `client-stats` has counted already, or that dates from before the counting began.
     pub(super) counted: ClientLoad,
+    /// The commands for the audit log whose replies have not come yet.
+    pub(super) audited: Vec<super::audit::Unanswered>,
 }
 
 impl ClientMonitoring {
@@ -29,6 +31,12 @@ impl ClientMonitoring {
     #[inline]
     pub(crate) fn filter(&self) -> Option<&Arc<MonitorFilter>> {
         self.0.as_ref()?.filter.as_ref()
+    }
+
+    /// True if the audit log waits for the reply of a command.
+    #[inline]
+    pub(crate) fn awaits_outcome(&self) -> bool {
+        (self.0.as_ref()).is_some_and(|details| !details.audited.is_empty())
     }
 
     pub(super) fn time(&self) -> u64 {

@@ -9,7 +9,7 @@ use engine::order::ShardId;
 use engine::order::slow::ClientTime;
 use engine::random::Random;
 use engine::time::SteadyMillis;
-use reports::http::{ClientTraffic, CoreTraffic, KeySampler};
+use reports::http::{ClientTraffic, CoreTraffic, KeySampler, KeyUse};
 use reports::records::Records;
 use reports::records::client_stats::{ClientLoad, ClientStats};
 use reports::records::identity::ClientIdentity;
@@ -135,6 +135,25 @@ impl CoreMonitoring {
         context.engine.shard().meter.times_clients = counts || self.analysis.is_some();
     }
 
+    /// True while the status page analyses the traffic.
+    pub(crate) fn samples_keys(&self) -> bool {
+        self.analysis.is_some()
+    }
+
+    /// Passes a command of this replica's primary to a running analysis.
+    pub(crate) fn sample_replicated(&mut self, primary: &Connection, args: Args<'_>) {
+        if let Some(analysis) = &mut self.analysis {
+            analysis.sample(primary, std::iter::once(args));
+        }
+    }
+
+    /// Passes the keys that a client's script has used to a running analysis.
+    pub(crate) fn sample_script(&mut self, uses: Vec<KeyUse>, client: ClientIdentity) {
+        if let Some(analysis) = &mut self.analysis {
+            (analysis.sampler).adopt(&mut analysis.traffic.keys, uses, client);
+        }
+    }
+
     /// Counts the last work of a client, and the end of its connection.
     pub(super) fn count_closed(&mut self, context: &CoreContext, client: &mut Connection) {
         let load = ClientLoad {
@@ -191,6 +210,7 @@ impl CoreMonitoring {
             traffic: CoreTraffic::default(),
         }));
         self.follow_loads(context);
+        self.outdate_observers();
         CoreTraffic {
             clients: context
                 .connections
@@ -207,6 +227,7 @@ impl CoreMonitoring {
             return CoreTraffic::default();
         };
         self.follow_loads(context);
+        self.outdate_observers();
         let active = context
             .connections
             .iter()

@@ -44,6 +44,7 @@ pub(crate) const MODULE: Module = Module {
     },
     client_closed: |core, client| {
         core.monitoring.end_monitoring(&mut core.context, client);
+        audit::log_abandoned(client);
         core.monitoring.count_closed(&core.context, client);
         if !client.pipeline.is_idle() {
             core.context

@@ -26,13 +26,15 @@ use runtime::mesh::{Clock, MonotonicClock};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The MONITOR filters and the audit setting, which decide the commands that a core reports.
+/// The MONITOR filters, the audit setting and the state of an analysis, which decide the commands that a core reports.
 #[derive(Default)]
 pub(crate) struct Observers {
     /// The filters of the monitoring clients of all cores.
     pub(crate) filters: Vec<Arc<MonitorFilter>>,
     /// True with `audit-log`.
     pub(crate) audits: bool,
+    /// True while the status page analyses the traffic.
+    pub(crate) samples_keys: bool,
 }
 
 /// A command that a script has called, until the script has ended.
@@ -108,6 +110,11 @@ impl CoreMonitoring {
             connection.update_gates();
             self.clients.retain(|conn| *conn != connection.conn);
         }
+    }
+
+    /// Makes the next tick update [`Observers`].
+    pub(super) fn outdate_observers(&mut self) {
+        self.revision = self.revision.wrapping_sub(1);
     }
 
     #[inline(always)]
@@ -243,9 +250,10 @@ pub(super) fn update_observers(core: &mut ServerCore) {
     monitoring.observers = Arc::new(Observers {
         filters: monitors.filters(),
         audits: monitoring.audits,
+        samples_keys: monitoring.samples_keys(),
     });
     monitoring.is_active = !monitoring.observers.filters.is_empty();
-    let observers =
-        (monitoring.is_active || monitoring.audits).then(|| monitoring.observers.clone());
+    let observers = (monitoring.is_active || monitoring.audits || monitoring.samples_keys())
+        .then(|| monitoring.observers.clone());
     core.scripting.pool.borrow_mut().set_observers(observers);
 }

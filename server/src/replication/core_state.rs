@@ -14,6 +14,7 @@ use runtime::net::ConnId;
 /// The replicas and waiting clients of one core; on core 0 also the link to the primary.
 #[derive(Default)]
 pub(crate) struct CoreReplication {
+    pub(super) agreement: super::agreement::Agreement,
     /// Connections of replicas that this core serves.
     pub(super) supplied: Vec<ConnId>,
     /// True if a replica's output filled its window in this tick. It may have room for more in the next one.

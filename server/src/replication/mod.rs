@@ -5,6 +5,7 @@
 //!   heartbeats of core 0  ──┘
 //! ```
 
+pub(crate) mod agreement;
 pub(crate) mod client_state;
 pub(crate) mod core_state;
 pub mod failover;
@@ -23,7 +24,10 @@ use crate::core::modules::Module;
 pub(crate) const MODULE: Module = Module {
     start: |core| core.replication.start_role(&mut core.context),
     background: |core| core.replication.check_full_sync(&mut core.context),
-    periodic: primary::heartbeat::run_replica_tasks,
+    periodic: |core| {
+        primary::heartbeat::run_replica_tasks(core);
+        agreement::run_tasks(core);
+    },
     after_clients: |core| {
         lifecycle::begin_if_loaded(core);
         replica::link::follow_primary(core);
@@ -45,6 +49,9 @@ pub(crate) const MODULE: Module = Module {
             .chain(core.replication.probes.deadline())
             .min()
     },
-    client_closed: |core, client| core.replication.replica_gone(&mut core.context, client),
+    client_closed: |core, client| {
+        agreement::forget(&core.context, client);
+        core.replication.replica_gone(&mut core.context, client);
+    },
     ..Module::IDLE
 };

@@ -26,7 +26,7 @@ use engine::shard::context::Caller;
 use engine::time::UnixMillis;
 use lua::{Answer, Call, Environment, Host, ScriptFlags, ScriptRandom};
 use reports::info::cpu::CpuTime;
-use reports::records::audit;
+use reports::records::audit::{self, AuditedCall, Within};
 use runtime::clock::since_epoch;
 use std::sync::Arc;
 use std::time::Duration;
@@ -211,11 +211,9 @@ impl ScriptHost<'_, '_> {
                 .is_some_and(|observers| observers.audits)
                 && audit::is_audited(command)
             {
-                let call = audit::describe(command, context.db, &args);
-                context.traces.audit(
-                    context.caller.origin(),
-                    audit::refused(&call, &refusal.error),
-                );
+                let call = AuditedCall::new(command, context.db, &args, Within::Script);
+                let outcome = audit::Outcome::refused(&refusal.error);
+                context.traces.audit(context.caller.origin(), call, outcome);
             }
             return Err(refusal.error);
         }

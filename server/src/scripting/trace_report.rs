@@ -48,6 +48,7 @@ fn publish_observed(
 ) {
     let needs_client = !observed.audited.is_empty()
         || observed.warning.is_some()
+        || !observed.key_uses.is_empty()
         || core
             .monitoring
             .observers
@@ -65,9 +66,14 @@ fn publish_observed(
     for call in &observed.monitored {
         show_script_command(core, served.as_deref_mut(), &client, call);
     }
-    for command in &observed.audited {
-        audit::log(&format!("{command} in a script"), &client);
+    for (call, outcome) in &observed.audited {
+        call.log(outcome, &client);
     }
+    if observed.has_further_audited {
+        audit::log_further_calls(&client);
+    }
+    core.monitoring
+        .sample_script(observed.key_uses, client.clone());
     if let Some(warning) = observed.warning {
         core.context
             .process

@@ -10,12 +10,15 @@ use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::table::CommandId;
 use engine::profile::request_len;
+use engine::random::Random;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 use engine::shard::tracking::Origin;
-use reports::records::{audit, monitor};
+use reports::http::{KeySampler, KeyUse};
+use reports::records::audit::{self, AuditedCall, Within};
+use reports::records::identity::ClientIdentity;
+use reports::records::monitor;
 use runtime::clock::since_epoch;
-use std::collections::BTreeSet;
 
 /// Maximum number of distinct ACL denials recorded per script.
 const MOST_DENIED: usize = 128;
@@ -81,8 +84,13 @@ pub(super) struct Observed {
     pub(super) client: Option<Origin>,
     pub(super) monitored: Vec<ScriptCommand>,
     monitored_bytes: usize,
-    /// Descriptions of the audited calls, without repetitions.
-    pub(super) audited: BTreeSet<String>,
+    /// The audited calls in their order, without repetitions.
+    pub(super) audited: Vec<(AuditedCall, audit::Outcome)>,
+    /// True if there were more than [`MAX_AUDITED`].
+    pub(super) has_further_audited: bool,
+    /// Samples of the keys that the script has used, for an analysis of the status page.
+    pub(super) key_uses: Vec<KeyUse>,
+    sampler: Option<KeySampler>,
     /// Set if the script is slow, or was ended.
     pub(super) warning: Option<ScriptWarning>,
 }
@@ -96,6 +104,8 @@ pub struct Traces {
     pub denied: Vec<(DeniedTo, u64)>,
     /// Reports for MONITOR and the log.
     pub(super) observed: Vec<Observed>,
+    /// The audited call whose reply comes next, with the client of its script.
+    unanswered: Option<Box<(Option<Origin>, AuditedCall)>>,
 }
 
 impl Traces {
@@ -109,6 +119,7 @@ impl Traces {
         self.calls.clear();
         self.denied.clear();
         self.observed.clear();
+        self.unanswered = None;
     }
 
     /// Moves everything from `other` to the end of this record.
@@ -125,6 +136,10 @@ impl Traces {
             _ => Outcome::Done,
         };
         self.count(Some(command), outcome);
+        if let Some(unanswered) = self.unanswered.take() {
+            let (client, call) = *unanswered;
+            self.audit(client, call, audit::Outcome::of_reply(reply));
+        }
     }
 
     /// Records a command that was refused before it ran.
@@ -227,20 +242,37 @@ impl Traces {
                 }
             }
         }
+        if observers.samples_keys {
+            let own = self.own_calls(client);
+            let sampler = (own.sampler).get_or_insert_with(|| KeySampler::new(Random::new(0)));
+            let call = &mut std::iter::once(*args);
+            sampler.sample(&mut own.key_uses, call, &ClientIdentity::default);
+        }
         if observers.audits && audit::is_audited(command) {
-            self.audit(client, audit::describe(command, db, args));
+            let call = AuditedCall::new(command, db, args, Within::Script);
+            self.unanswered = Some(Box::new((client, call)));
         }
     }
 
-    /// Records a described call for the audit log, unless the script comes from a primary or an AOF.
-    pub(super) fn audit(&mut self, client: Option<Origin>, call: String) {
-        if client.is_some() {
-            let audited = &mut self.own_calls(client).audited;
-            audited.insert(if audited.len() < MAX_AUDITED {
-                call
-            } else {
-                "further commands".to_owned()
-            });
+    /// Records a call for the audit log, unless the script comes from a primary or an AOF.
+    #[cold]
+    pub(super) fn audit(
+        &mut self,
+        client: Option<Origin>,
+        call: AuditedCall,
+        outcome: audit::Outcome,
+    ) {
+        if client.is_none() {
+            return;
+        }
+        let (own, entry) = (self.own_calls(client), (call, outcome));
+        if own.has_further_audited || own.audited.contains(&entry) {
+            return;
+        }
+        if own.audited.len() < MAX_AUDITED {
+            own.audited.push(entry);
+        } else {
+            own.has_further_audited = true;
         }
     }
 

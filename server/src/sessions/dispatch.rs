@@ -14,7 +14,7 @@ use crate::commands::call::{Answered, Call};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::monitoring::monitor::show_command;
-use crate::monitoring::note_time;
+use crate::monitoring::{audit, note_time};
 use crate::scripting::trace_report::publish_script_traces;
 use crate::snapshot::flush::hold_reply_of_flush;
 use crate::tracking::invalidation::notify_readers;
@@ -88,6 +88,7 @@ impl ServerCore {
             || matches!(row.run, Run::Script)
             || self.context.engine.shard_ref().tracking.has_invalid()
             || connection.tracked.is_some()
+            || connection.monitoring.awaits_outcome()
         {
             self.inform_observers(connection, id, args);
         }
@@ -158,9 +159,12 @@ impl ServerCore {
         }
     }
 
-    /// Reports a command that has run or is under way to MONITOR and to client-side caches.
+    /// Reports a command that has run or is under way to the audit log, to MONITOR and to client-side caches.
     #[inline(never)]
     fn inform_observers(&mut self, connection: &mut Connection, id: CommandId, args: &Args<'_>) {
+        if connection.monitoring.awaits_outcome() {
+            audit::log_if_answered(&self.context, connection);
+        }
         // EXEC is reported to MONITOR clients after its commands, when all of them have finished.
         if self.monitoring.is_active && !connection.transaction.is_running() {
             show_command(self, connection, id, args);

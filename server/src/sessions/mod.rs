@@ -458,6 +458,9 @@ impl Connection {
     #[inline(always)]
     pub(crate) fn take_reply(&mut self, place: u32, reply: Cow<'_, [u8]>) -> Option<Hold> {
         self.output.expectation.learn(reply.len());
+        if self.monitoring.awaits_outcome() {
+            crate::monitoring::audit::log_reply(self, place, &reply);
+        }
         self.pipeline.answer(place, reply, &mut self.out);
         self.ended_hold()
     }

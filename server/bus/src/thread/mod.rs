@@ -208,6 +208,7 @@ impl Bus {
     }
 
     fn tick(&mut self) {
+        self.server.exchange_fingerprints(&mut self.machine);
         self.next_tick = SteadyMillis(steady_now().0 + TICK);
         self.sockets.release_unused();
         self.close_lagging_links();

@@ -54,43 +54,43 @@ topic! {
         /// Largest size in bytes of a member in such a sorted set.
         zset_max_listpack_value: u64 = 64, "zset-max-listpack-value" / "zset-max-ziplist-value", SIZE;
         /// Largest size in bytes of a HyperLogLog in sparse encoding.
-        hll_sparse_max_bytes: u64 = 3000, "hll-sparse-max-bytes", SIZE;
+        hll_sparse_max_bytes: u64 = 3000, "hll-sparse-max-bytes", SIZE, [SAME_EVERYWHERE];
         /// Largest size in bytes of a stream node.
         stream_node_max_bytes: u64 = 4096, "stream-node-max-bytes", SIZE;
         /// Largest number of entries in a stream node.
         stream_node_max_entries: i64 = 100, "stream-node-max-entries", WIDE_NATURAL;
         /// Time in seconds for which XADD recognizes a repeated `IDMP` id, unless XCFGSET sets another for the stream.
-        stream_idmp_duration: u32 = 100, "stream-idmp-duration", Kind::Integer(1, 86_400), [OWN];
+        stream_idmp_duration: u32 = 100, "stream-idmp-duration", Kind::Integer(1, 86_400), [OWN | SAME_EVERYWHERE];
         /// Number of such ids that a stream keeps for each producer, unless XCFGSET sets another.
-        stream_idmp_maxsize: u32 = 100, "stream-idmp-maxsize", Kind::Integer(1, 10_000), [OWN];
+        stream_idmp_maxsize: u32 = 100, "stream-idmp-maxsize", Kind::Integer(1, 10_000), [OWN | SAME_EVERYWHERE];
         /// Error rate of a Bloom filter whose command names none.
-        bf_error_rate: Probability = Probability(0.01), "bf-error-rate", Kind::Special("number between 0 and 1"), [OWN];
+        bf_error_rate: Probability = Probability(0.01), "bf-error-rate", Kind::Special("number between 0 and 1"), [OWN | SAME_EVERYWHERE];
         /// Capacity of a Bloom filter whose command names none.
-        bf_initial_size: i64 = 100, "bf-initial-size", Kind::Integer(1, 1 << 30), [OWN];
+        bf_initial_size: i64 = 100, "bf-initial-size", Kind::Integer(1, 1 << 30), [OWN | SAME_EVERYWHERE];
         /// Expansion of a Bloom filter whose command names none; 0 for one that does not grow.
-        bf_expansion_factor: i64 = 2, "bf-expansion-factor", Kind::Integer(0, 1 << 15), [OWN];
+        bf_expansion_factor: i64 = 2, "bf-expansion-factor", Kind::Integer(0, 1 << 15), [OWN | SAME_EVERYWHERE];
         /// Capacity of a cuckoo filter whose command names none. It is raised to two buckets.
-        cf_initial_size: i64 = 1024, "cf-initial-size", Kind::Integer(1, 1 << 30), [OWN];
+        cf_initial_size: i64 = 1024, "cf-initial-size", Kind::Integer(1, 1 << 30), [OWN | SAME_EVERYWHERE];
         /// Bucket size of a cuckoo filter whose command names none.
-        cf_bucket_size: u8 = 2, "cf-bucket-size", Kind::Integer(1, 255), [OWN];
+        cf_bucket_size: u8 = 2, "cf-bucket-size", Kind::Integer(1, 255), [OWN | SAME_EVERYWHERE];
         /// Most items that an insertion displaces, for a cuckoo filter whose command names no number.
-        cf_max_iterations: u16 = 20, "cf-max-iterations", Kind::Integer(1, 65_535), [OWN];
+        cf_max_iterations: u16 = 20, "cf-max-iterations", Kind::Integer(1, 65_535), [OWN | SAME_EVERYWHERE];
         /// Expansion of a cuckoo filter whose command names none; 0 for one that does not grow.
-        cf_expansion_factor: u16 = 1, "cf-expansion-factor", Kind::Integer(0, 1 << 15), [OWN];
+        cf_expansion_factor: u16 = 1, "cf-expansion-factor", Kind::Integer(0, 1 << 15), [OWN | SAME_EVERYWHERE];
         /// Number of tables from which on a cuckoo filter refuses items.
-        cf_max_expansions: u32 = 32, "cf-max-expansions", Kind::Integer(1, 65_536), [OWN];
+        cf_max_expansions: u32 = 32, "cf-max-expansions", Kind::Integer(1, 65_536), [OWN | SAME_EVERYWHERE];
         /// Retention in milliseconds of a new time series whose command names none; 0 keeps all samples.
-        ts_retention: u64 = 0, "ts-retention-policy", WIDE_NATURAL, [OWN];
+        ts_retention: u64 = 0, "ts-retention-policy", WIDE_NATURAL, [OWN | SAME_EVERYWHERE];
         /// Duplicate policy of such a series.
-        ts_duplicate_policy: DuplicatePolicy = DuplicatePolicy::Block, "ts-duplicate-policy", Kind::Choice(DuplicatePolicy::WORDS), [OWN];
+        ts_duplicate_policy: DuplicatePolicy = DuplicatePolicy::Block, "ts-duplicate-policy", Kind::Choice(DuplicatePolicy::WORDS), [OWN | SAME_EVERYWHERE];
         /// Encoding of such a series.
-        ts_encoding: SeriesEncoding = SeriesEncoding::Compressed, "ts-encoding", Kind::Choice(SeriesEncoding::WORDS), [OWN];
+        ts_encoding: SeriesEncoding = SeriesEncoding::Compressed, "ts-encoding", Kind::Choice(SeriesEncoding::WORDS), [OWN | SAME_EVERYWHERE];
         /// Chunk size in bytes of such a series. It is rounded up to a multiple of 8.
-        ts_chunk_size: u32 = 4096, "ts-chunk-size-bytes", Kind::Integer(48, 1 << 20), [OWN];
+        ts_chunk_size: u32 = 4096, "ts-chunk-size-bytes", Kind::Integer(48, 1 << 20), [OWN | SAME_EVERYWHERE];
         /// The first argument of IGNORE for such a series, in milliseconds.
-        ts_ignored_time: u64 = 0, "ts-ignore-max-time-diff", WIDE_NATURAL, [OWN];
+        ts_ignored_time: u64 = 0, "ts-ignore-max-time-diff", WIDE_NATURAL, [OWN | SAME_EVERYWHERE];
         /// The second argument of IGNORE for such a series.
-        ts_ignored_value: Difference = Difference(0.0), "ts-ignore-max-val-diff", Kind::Special("number from 0 on"), [OWN];
+        ts_ignored_value: Difference = Difference(0.0), "ts-ignore-max-val-diff", Kind::Special("number from 0 on"), [OWN | SAME_EVERYWHERE];
         /// Rules that each new time series gets. Only an empty value is accepted.
         ts_compaction_policy: NoRules = NoRules, "ts-compaction-policy", Kind::Special("empty"), [OWN | ONLY_DEFAULT], ignored "rules are created by TS.CREATERULE";
         /// Threads for queries over the time series of a cluster.

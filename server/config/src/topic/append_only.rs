@@ -22,9 +22,9 @@ topic! {
         /// Appends every change of the data to a file.
         appendonly: bool = false, "appendonly", Kind::Switch, [NOT_LOADING];
         /// Prefix of the names of the append-only files.
-        appendfilename: Text = "appendonly.aof".into(), "appendfilename", Kind::Checked(file_name), [IMMUTABLE];
+        appendfilename: Text = "appendonly.aof".into(), "appendfilename", Kind::Checked(file_name), [IMMUTABLE | LOCAL];
         /// Directory of the append-only files, inside the working directory.
-        appenddirname: Text = "appendonlydir".into(), "appenddirname", Kind::Checked(directory_name), [IMMUTABLE];
+        appenddirname: Text = "appendonlydir".into(), "appenddirname", Kind::Checked(directory_name), [IMMUTABLE | LOCAL];
         /// Time at which appended data is synced to disk: once a second, before each reply, or when the operating system
         /// decides.
         appendfsync: AppendFsync = AppendFsync::Everysec, "appendfsync", Kind::Choice(AppendFsync::WORDS);

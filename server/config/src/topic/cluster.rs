@@ -39,17 +39,17 @@ topic! {
     /// Redis Cluster.
     pub struct Cluster in cluster {
         /// Runs the server as a node of a cluster.
-        enabled: bool = false, "cluster-enabled", Kind::Switch, [IMMUTABLE];
+        enabled: bool = false, "cluster-enabled", Kind::Switch, [IMMUTABLE | LOCAL];
         /// Lets a single server answer cluster clients as a cluster of one node that owns all slots.
         emulated: bool = false, "cluster-emulated", Kind::Switch, [IMMUTABLE | DARTER];
         /// Allows keys of several slots in one command if this node owns all of them.
-        cross_slot: bool = false, "cluster-cross-slot", Kind::Switch, [DARTER];
+        cross_slot: bool = false, "cluster-cross-slot", Kind::Switch, [DARTER | SAME_EVERYWHERE];
         /// File in which the node stores the state of the cluster.
-        config_file: Text = "nodes.conf".into(), "cluster-config-file", Kind::Text, [IMMUTABLE];
+        config_file: Text = "nodes.conf".into(), "cluster-config-file", Kind::Text, [IMMUTABLE | LOCAL];
         /// Time in milliseconds without an answer after which a node counts as failing.
-        node_timeout: i64 = 15_000, "cluster-node-timeout", WIDE_NATURAL;
+        node_timeout: i64 = 15_000, "cluster-node-timeout", WIDE_NATURAL, [SAME_EVERYWHERE];
         /// Port of the cluster bus; 0 is 10000 above the client port.
-        port: u16 = 0, "cluster-port", PORT, [IMMUTABLE];
+        port: u16 = 0, "cluster-port", PORT, [IMMUTABLE | LOCAL];
         /// Largest age of a replica's data for a failover, in multiples of the node timeout; 0 allows any age.
         replica_validity_factor: u32 = 10, "cluster-replica-validity-factor" / "cluster-slave-validity-factor", NATURAL;
         /// Number of replicas that a primary keeps before one may migrate to another primary.
@@ -57,7 +57,7 @@ topic! {
         /// Lets replicas migrate to primaries without a replica.
         allow_replica_migration: bool = true, "cluster-allow-replica-migration", Kind::Switch;
         /// Refuses commands while any hash slot has no owner.
-        require_full_coverage: bool = true, "cluster-require-full-coverage", Kind::Switch;
+        require_full_coverage: bool = true, "cluster-require-full-coverage", Kind::Switch, [SAME_EVERYWHERE];
         /// Prevents the automatic failover of this replica.
         replica_no_failover: bool = false, "cluster-replica-no-failover" / "cluster-slave-no-failover", Kind::Switch;
         /// Refuses to run a cluster node without `tls-cluster`, as its bus would accept anyone.
@@ -72,28 +72,28 @@ topic! {
         preferred_endpoint_type: EndpointType = EndpointType::Ip, "cluster-preferred-endpoint-type",
             Kind::Choice(EndpointType::WORDS);
         /// IP address announced to other nodes.
-        announce_ip: Option<Text> = None, "cluster-announce-ip", Kind::Checked(address);
+        announce_ip: Option<Text> = None, "cluster-announce-ip", Kind::Checked(address), [LOCAL];
         /// Host name announced to other nodes.
-        announce_hostname: Option<Text> = None, "cluster-announce-hostname", Kind::Checked(hostname);
+        announce_hostname: Option<Text> = None, "cluster-announce-hostname", Kind::Checked(hostname), [LOCAL];
         /// Human-readable name announced to other nodes.
-        announce_human_nodename: Option<Text> = None, "cluster-announce-human-nodename", Kind::Checked(nodename);
+        announce_human_nodename: Option<Text> = None, "cluster-announce-human-nodename", Kind::Checked(nodename), [LOCAL];
         /// Client port announced to other nodes; 0 announces the actual one.
-        announce_port: u16 = 0, "cluster-announce-port", PORT;
+        announce_port: u16 = 0, "cluster-announce-port", PORT, [LOCAL];
         /// TLS port announced to other nodes; 0 announces the actual one.
-        announce_tls_port: u16 = 0, "cluster-announce-tls-port", PORT;
+        announce_tls_port: u16 = 0, "cluster-announce-tls-port", PORT, [LOCAL];
         /// IPv4 address that all Darter and Valkey nodes give clients for this one.
-        announce_client_ipv4: Option<Text> = None, "cluster-announce-client-ipv4", Kind::Checked(ip::<Ipv4Addr>), [OWN];
+        announce_client_ipv4: Option<Text> = None, "cluster-announce-client-ipv4", Kind::Checked(ip::<Ipv4Addr>), [OWN | LOCAL];
         /// The same for clients that connect over IPv6.
-        announce_client_ipv6: Option<Text> = None, "cluster-announce-client-ipv6", Kind::Checked(ip::<Ipv6Addr>), [OWN];
+        announce_client_ipv6: Option<Text> = None, "cluster-announce-client-ipv6", Kind::Checked(ip::<Ipv6Addr>), [OWN | LOCAL];
         /// Port that all nodes give clients for this one; 0 for the one that nodes use.
-        announce_client_port: u16 = 0, "cluster-announce-client-port", PORT, [OWN];
+        announce_client_port: u16 = 0, "cluster-announce-client-port", PORT, [OWN | LOCAL];
         /// The same for clients with TLS.
-        announce_client_tls_port: u16 = 0, "cluster-announce-client-tls-port", PORT, [OWN];
+        announce_client_tls_port: u16 = 0, "cluster-announce-client-tls-port", PORT, [OWN | LOCAL];
         /// Cluster bus port announced to other nodes; 0 announces the actual one.
-        announce_bus_port: u16 = 0, "cluster-announce-bus-port", PORT;
+        announce_bus_port: u16 = 0, "cluster-announce-bus-port", PORT, [LOCAL];
         /// Hosts and client ports at which this node searches for known nodes that have changed their addresses. A name may have
         /// many addresses.
-        seeds: Vec<Seed> = Vec::new(), "cluster-seeds", Kind::Special("host:port .."), [LIST | DARTER];
+        seeds: Vec<Seed> = Vec::new(), "cluster-seeds", Kind::Special("host:port .."), [LIST | DARTER | LOCAL];
         /// Interval of pings on the cluster bus in milliseconds; 0 uses the default.
         ping_interval: i64 = 0, "cluster-ping-interval", WIDE_NATURAL, [HIDDEN];
     }

@@ -10,7 +10,7 @@ topic! {
     pub struct Events in events {
         /// Classes of keyspace events that are published, one letter each; an empty value publishes none.
         notify_keyspace_events: EventClasses = EventClasses::NONE, "notify-keyspace-events",
-            Kind::Special("[Ag$lshzxeKEtmdnocaSTIV]");
+            Kind::Special("[Ag$lshzxeKEtmdnocaSTIV]"), [SAME_EVERYWHERE];
         /// Longest delay in milliseconds with which a busy core batches Pub/Sub messages into fewer sends; 0 disables batching.
         pubsub_gather_ms: u32 = 25, "pubsub-gather-ms", Kind::Integer(0, 1000), [DARTER];
     }

@@ -100,15 +100,15 @@ topic! {
     /// The process: working directory, logging and supervision.
     pub struct General in general {
         /// Number of databases.
-        databases: u32 = 16, "databases", POSITIVE, [IMMUTABLE];
+        databases: u32 = 16, "databases", POSITIVE, [IMMUTABLE | SAME_EVERYWHERE];
         /// Working directory, which contains snapshots and append-only files.
-        dir: Directory = Directory::default(), "dir", Kind::Special("directory"), [PROTECTED | NOT_LOADING];
+        dir: Directory = Directory::default(), "dir", Kind::Special("directory"), [PROTECTED | NOT_LOADING | LOCAL];
         /// Runs the server in the background, detached from the terminal.
-        daemonize: bool = false, "daemonize", Kind::Switch, [IMMUTABLE];
+        daemonize: bool = false, "daemonize", Kind::Switch, [IMMUTABLE | LOCAL];
         /// Supervisor that is notified when the server is ready.
-        supervised: Supervised = Supervised::No, "supervised", Kind::Choice(Supervised::WORDS), [IMMUTABLE];
+        supervised: Supervised = Supervised::No, "supervised", Kind::Choice(Supervised::WORDS), [IMMUTABLE | LOCAL];
         /// File that contains the process ID while the server runs.
-        pidfile: Option<Text> = None, "pidfile", Kind::Text, [IMMUTABLE];
+        pidfile: Option<Text> = None, "pidfile", Kind::Text, [IMMUTABLE | LOCAL];
         /// Lowest priority of messages that are logged.
         loglevel: LogLevel = LogLevel::Notice, "loglevel", Kind::Choice(LogLevel::WORDS);
         /// Form of the lines in the log. With logfmt and json, events name their peer, node, client or file in a field.
@@ -119,7 +119,7 @@ topic! {
         /// Keeps keys, arguments, and the names of clients and their users out of the log.
         hide_user_data_from_log: bool = false, "hide-user-data-from-log", Kind::Switch, [OWN];
         /// File to which log messages are appended; empty for standard output.
-        logfile: Text = Text::default(), "logfile", Kind::Text, [IMMUTABLE];
+        logfile: Text = Text::default(), "logfile", Kind::Text, [IMMUTABLE | LOCAL];
         /// Also sends log messages to syslog.
         syslog_enabled: bool = false, "syslog-enabled", Kind::Switch, [IMMUTABLE];
         /// Program name in syslog messages.
@@ -155,7 +155,7 @@ topic! {
         /// Version of Redis that HELLO, INFO and scripts report. All commands exist with each.
         redis_version: RedisVersion = RedisVersion::V8_8, "redis-version", Kind::Choice(RedisVersion::WORDS), [IMMUTABLE | DARTER];
         /// Zone that INFO and HELLO report, so that clients can prefer a replica near them.
-        availability_zone: Option<Text> = None, "availability-zone", Kind::Checked(one_line), [OWN];
+        availability_zone: Option<Text> = None, "availability-zone", Kind::Checked(one_line), [OWN | LOCAL];
         /// Locale for comparing text in SORT ALPHA and in scripts; empty for that of the environment.
         locale_collate: Text = Text::default(), "locale-collate", Kind::Text;
     }

@@ -72,19 +72,19 @@ topic! {
     pub struct Memory in memory {
         /// Largest amount of memory for keys, values, their tables and search indexes, in bytes or as a percentage of the
         /// container's limit (without one, of the machine's memory); 0 disables the limit.
-        maxmemory: MemoryLimit = MemoryLimit::default(), "maxmemory", Kind::MemoryOrPercent;
+        maxmemory: MemoryLimit = MemoryLimit::default(), "maxmemory", Kind::MemoryOrPercent, [SAME_IN_SHARD];
         /// Choice of the keys that are evicted when memory is full.
         maxmemory_policy: EvictionPolicy = EvictionPolicy::Noeviction, "maxmemory-policy",
-            Kind::Choice(EvictionPolicy::WORDS);
+            Kind::Choice(EvictionPolicy::WORDS), [SAME_EVERYWHERE];
         /// Databases and key prefixes that are never evicted, such as `db:1 prefix:bull:`. In a prefix, `%` and two hexadecimal
         /// digits stand for any byte.
-        protect: Protection = Protection::default(), "maxmemory-protect", Kind::Special("db:number prefix:text .."), [LIST | DARTER];
+        protect: Protection = Protection::default(), "maxmemory-protect", Kind::Special("db:number prefix:text .."), [LIST | DARTER | SAME_EVERYWHERE];
         /// Compresses the least used values in memory when `maxmemory` is nearly reached, before any key is evicted.
         compression: bool = false, "maxmemory-compression", Kind::Switch, [DARTER];
         /// Suspends eviction and active expiry while a tool imports data. A change of the role turns it off.
         import_mode: bool = false, "import-mode", Kind::Switch, [OWN];
         /// The source of an unfinished `darter import`. The tool sets it, and continues only an import from that source.
-        import_from: Option<crate::value::Text> = None, "import-from", Kind::Text, [DARTER];
+        import_from: Option<crate::value::Text> = None, "import-from", Kind::Text, [DARTER | LOCAL];
         /// Number of keys sampled for each eviction.
         maxmemory_samples: u32 = 5, "maxmemory-samples", POSITIVE;
         /// Effort for eviction, from 0 to 100.
@@ -100,7 +100,7 @@ topic! {
         /// Largest size in bytes of a client's unprocessed input.
         client_query_buffer_limit: u64 = 1 << 30, "client-query-buffer-limit", Kind::Memory(1 << 20, i64::MAX as i128);
         /// Largest size in bytes of one argument.
-        proto_max_bulk_len: u64 = 512 << 20, "proto-max-bulk-len", Kind::Memory(1 << 20, i64::MAX as i128);
+        proto_max_bulk_len: u64 = 512 << 20, "proto-max-bulk-len", Kind::Memory(1 << 20, i64::MAX as i128), [SAME_EVERYWHERE];
         /// Factor that slows down the use counter of keys.
         lfu_log_factor: u32 = 10, "lfu-log-factor", NATURAL;
         /// Time in minutes after which the use counter of an unused key decreases.
@@ -129,6 +129,11 @@ impl MemoryLimit {
     /// The limit in bytes; 0 means no limit.
     pub fn bytes(self) -> u64 {
         self.bytes
+    }
+
+    /// The percentage of the available memory, if the limit was given as one.
+    pub fn percent(self) -> Option<u8> {
+        self.percent
     }
 }
 

@@ -17,13 +17,13 @@ topic! {
     pub struct Network in network {
         /// Addresses to listen on. `*` and `::*` mean all addresses of IPv4 and IPv6; an address with a leading `-` may be
         /// missing.
-        bind: Addresses = Addresses::default(), "bind", Kind::Special("address .."), [MULTI];
+        bind: Addresses = Addresses::default(), "bind", Kind::Special("address .."), [MULTI | LOCAL];
         /// Source address of outgoing connections to the primary and to cluster nodes.
-        bind_source_addr: Option<Text> = None, "bind-source-addr", Kind::Text;
+        bind_source_addr: Option<Text> = None, "bind-source-addr", Kind::Text, [LOCAL];
         /// TCP port; 0 disables TCP.
-        port: u16 = 6379, "port", PORT;
+        port: u16 = 6379, "port", PORT, [LOCAL];
         /// TCP port for clients of memcached; 0 disables it.
-        memcached_port: u16 = 0, "memcached-port", PORT, [DARTER];
+        memcached_port: u16 = 0, "memcached-port", PORT, [DARTER | LOCAL];
         /// Largest item that clients of memcached can store.
         memcached_item_max: usize = 1 << 20, "memcached-item-max", Kind::Memory(1024, LARGEST_ITEM as i128), [DARTER];
         /// Accepts clients only from this machine if the default user has no password.
@@ -35,7 +35,7 @@ topic! {
         /// Time in seconds after which idle clients are disconnected; 0 disables this.
         timeout: u32 = 0, "timeout", NATURAL;
         /// Path of a unix socket to listen on.
-        unixsocket: Option<Text> = None, "unixsocket", Kind::Text, [IMMUTABLE];
+        unixsocket: Option<Text> = None, "unixsocket", Kind::Text, [IMMUTABLE | LOCAL];
         /// Permissions of the unix socket in octal; 0 uses the umask.
         unixsocketperm: FileMode = FileMode(0), "unixsocketperm", Kind::FileMode, [IMMUTABLE];
         /// Name or number of the group that owns the unix socket.

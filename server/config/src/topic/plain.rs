@@ -7,7 +7,7 @@ topic! {
     /// The port for clients that know neither clusters nor Sentinels.
     pub struct Plain in plain {
         /// TCP port on which a replica or a node of a cluster looks like a single server, and forwards commands; 0 disables it.
-        port: u16 = 0, "plain-port", PORT, [DARTER];
+        port: u16 = 0, "plain-port", PORT, [DARTER | LOCAL];
         /// Time in milliseconds for which a forwarded command waits for a server that runs it.
         timeout: u32 = 60_000, "plain-timeout", POSITIVE, [DARTER];
         /// Lets a replica serve the reads of plain-port once it has the client's own writes.

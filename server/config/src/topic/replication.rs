@@ -69,17 +69,17 @@ topic! {
     /// Primary and replicas.
     pub struct Replication in replication {
         /// Address of the primary that this server replicates.
-        replicaof: Option<Primary> = None, "replicaof" / "slaveof", Kind::Special("host port"), [IMMUTABLE | MULTI];
+        replicaof: Option<Primary> = None, "replicaof" / "slaveof", Kind::Special("host port"), [IMMUTABLE | MULTI | LOCAL];
         /// Group and addresses of Sentinels that are asked for the primary at the start. This server follows it, unless the
         /// address is its own. If no Sentinel answers, the role is as configured.
-        sentinels: Option<SentinelGroup> = None, "sentinels", Kind::Special("group host:port .."), [IMMUTABLE | LIST | DARTER];
+        sentinels: Option<SentinelGroup> = None, "sentinels", Kind::Special("group host:port .."), [IMMUTABLE | LIST | DARTER | LOCAL];
         /// Configuration file of a Sentinel that this server runs as a child process. Without `sentinels`, the server asks the
         /// Sentinels in this file for the primary.
-        with_sentinel: Option<Text> = None, "with-sentinel", Kind::Text, [IMMUTABLE | DARTER];
+        with_sentinel: Option<Text> = None, "with-sentinel", Kind::Text, [IMMUTABLE | DARTER | LOCAL];
         /// Password for the primary.
-        masterauth: Option<Text> = None, "masterauth", Kind::Text, [SECRET];
+        masterauth: Option<Text> = None, "masterauth", Kind::Text, [SECRET | SAME_IN_SHARD];
         /// User name for the primary.
-        masteruser: Option<Text> = None, "masteruser", Kind::Text, [SECRET];
+        masteruser: Option<Text> = None, "masteruser", Kind::Text, [SECRET | SAME_IN_SHARD];
         /// Serves old data while the connection to the primary is lost.
         serve_stale_data: bool = true, "replica-serve-stale-data" / "slave-serve-stale-data", Kind::Switch;
         /// Makes replicas refuse writes.
@@ -116,16 +116,16 @@ topic! {
         /// Makes Sentinel report this replica to clients.
         announced: bool = true, "replica-announced", Kind::Switch;
         /// Address announced to the primary and to Sentinel.
-        announce_ip: Option<Text> = None, "replica-announce-ip" / "slave-announce-ip", Kind::Text;
+        announce_ip: Option<Text> = None, "replica-announce-ip" / "slave-announce-ip", Kind::Text, [LOCAL];
         /// Port announced to the primary and to Sentinel; 0 announces the actual one.
-        announce_port: u16 = 0, "replica-announce-port" / "slave-announce-port", PORT;
+        announce_port: u16 = 0, "replica-announce-port" / "slave-announce-port", PORT, [LOCAL];
         /// Number of healthy replicas without which writes are refused; 0 disables the check.
-        min_replicas_to_write: u32 = 0, "min-replicas-to-write" / "min-slaves-to-write", NATURAL;
+        min_replicas_to_write: u32 = 0, "min-replicas-to-write" / "min-slaves-to-write", NATURAL, [SAME_IN_SHARD];
         /// Time in seconds since the last acknowledgement for which a replica counts as healthy.
         min_replicas_max_lag: u32 = 10, "min-replicas-max-lag" / "min-slaves-max-lag", NATURAL;
         /// Number of replicas that must have a write before its reply is sent; 0 sends replies at once. Failovers then lose no
         /// acknowledged write. All servers of a group need it.
-        replicas_before_reply: u32 = 0, "replicas-before-reply", NATURAL, [DARTER];
+        replicas_before_reply: u32 = 0, "replicas-before-reply", NATURAL, [DARTER | SAME_IN_SHARD];
         /// Longest time in milliseconds for which such a reply waits. Then the client gets an error.
         replicas_before_reply_timeout: u32 = 5000, "replicas-before-reply-timeout", POSITIVE, [DARTER];
         /// Makes replicas ignore maxmemory and leave eviction to the primary.

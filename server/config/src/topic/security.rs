@@ -3,6 +3,9 @@
 use super::WIDE_NATURAL;
 use crate::value::{Kind, Text, choice};
 
+/// The `tracing` target of the lines of `audit-log`.
+pub const AUDIT_TARGET: &str = "audit";
+
 choice! {
     /// Clients that may use a dangerous command.
     pub enum Allowed {
@@ -42,11 +45,13 @@ topic! {
         /// Password of the default user.
         requirepass: Option<Text> = None, "requirepass", Kind::Text, [SECRET];
         /// File of ACL users; empty to keep them in the configuration file.
-        aclfile: Text = Text::default(), "aclfile", Kind::Text, [IMMUTABLE];
+        aclfile: Text = Text::default(), "aclfile", Kind::Text, [IMMUTABLE | LOCAL];
         /// Largest number of entries in ACL LOG.
         acllog_max_len: u64 = 128, "acllog-max-len", WIDE_NATURAL;
         /// Logs each administrative or destructive command and each failed login, with its client.
         audit_log: bool = false, "audit-log", Kind::Switch, [DARTER];
+        /// File for the lines of `audit-log`; empty to write them to the log.
+        audit_log_file: Text = Text::default(), "audit-log-file", Kind::Text, [DARTER | IMMUTABLE | LOCAL];
         /// Channels that a new ACL user may access.
         acl_pubsub_default: ChannelsOfNewUsers = ChannelsOfNewUsers::Reset, "acl-pubsub-default",
             Kind::Choice(ChannelsOfNewUsers::WORDS);

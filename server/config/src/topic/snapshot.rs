@@ -45,7 +45,7 @@ topic! {
         /// Save points: a snapshot is written after this number of seconds if there were at least this number of changes.
         save: SavePoints = SavePoints::default(), "save", Kind::Special("seconds changes .."), [MULTI];
         /// Name of the snapshot file in the working directory.
-        dbfilename: Text = "dump.rdb".into(), "dbfilename", Kind::Checked(file_name), [PROTECTED];
+        dbfilename: Text = "dump.rdb".into(), "dbfilename", Kind::Checked(file_name), [PROTECTED | LOCAL];
         /// Compresses strings in snapshots. Valkey's `lzf`, `lz4` and `zstd` mean `yes`.
         rdbcompression: Compression = Compression { is_on: true }, "rdbcompression", Kind::Switch;
         /// Version of the snapshot format: 10 as in Redis 7.0, or 11 as in 7.2. Version 12 (Redis 7.4) is always used for

@@ -10,7 +10,7 @@ topic! {
     /// Values on a disk.
     pub struct Tier in tier {
         /// Directory on an SSD to which rarely used values move when `maxmemory` is nearly reached.
-        dir: Option<Text> = None, "tier-dir", Kind::Text, [IMMUTABLE | DARTER];
+        dir: Option<Text> = None, "tier-dir", Kind::Text, [IMMUTABLE | DARTER | LOCAL];
         /// Limit of the files in `tier-dir`, in bytes or as a percentage of `maxmemory`.
         max_size: TierSize = TierSize::Percent(1500), "tier-max-size", Kind::MemoryOrPercent, [DARTER];
         /// Most that one command may read into memory of a value that is cold in pieces: bytes, or a percentage of `maxmemory` but at least

@@ -32,11 +32,11 @@ topic! {
     /// Encrypted connections.
     pub struct Tls in tls {
         /// TCP port for TLS connections; 0 disables them.
-        port: u16 = 0, "tls-port", PORT;
+        port: u16 = 0, "tls-port", PORT, [LOCAL];
         /// Like plain-port, for clients with TLS.
-        plain_port: u16 = 0, "plain-tls-port", PORT, [IMMUTABLE | DARTER];
+        plain_port: u16 = 0, "plain-tls-port", PORT, [IMMUTABLE | DARTER | LOCAL];
         /// Like memcached-port, for clients with TLS.
-        memcached_port: u16 = 0, "memcached-tls-port", PORT, [IMMUTABLE | DARTER];
+        memcached_port: u16 = 0, "memcached-tls-port", PORT, [IMMUTABLE | DARTER | LOCAL];
         /// Certificate file in PEM format.
         cert_file: Option<Text> = None, "tls-cert-file", Kind::Text, [VOLATILE];
         /// Private key file of the certificate in PEM format.

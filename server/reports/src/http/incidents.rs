@@ -49,7 +49,12 @@ impl Incident {
     }
 
     pub(super) fn is_recent(&self) -> bool {
-        self.count > 0 && self.at.is_some_and(|at| at.elapsed() < REFUSAL_KEPT)
+        self.age().is_some_and(|age| age < REFUSAL_KEPT)
+    }
+
+    /// Time since the counter has last grown. None if nothing is counted.
+    pub(super) fn age(&self) -> Option<Duration> {
+        self.at.filter(|_| self.count > 0).map(|at| at.elapsed())
     }
 }
 
@@ -64,6 +69,10 @@ pub(super) struct Incidents {
     /// The greatest number of replicas that this primary has had, and the last time with as many.
     replicas: Option<(usize, Instant)>,
     pub(super) lacks_replica: bool,
+    /// The addresses of the replicas from that time, each with the last time at which it was connected.
+    replicas_seen: OrderedMap<String, Instant>,
+    /// The time of the last look at the replicas.
+    noted_at: Option<Instant>,
 }
 
 impl Incidents {
@@ -95,6 +104,21 @@ impl Incidents {
                 .is_some_and(|(most, at)| online < most && now - at < REPLICA_KEPT);
         if !self.lacks_replica {
             self.replicas = Some((online, now));
+            self.replicas_seen.clear();
         }
+        for replica in primary.replicas() {
+            let address = replica.introduction.name();
+            let is_counted = replica.is_online() && replica.introduction.port != 0;
+            if is_counted && !self.lacks_replica || self.replicas_seen.contains_key(&address) {
+                self.replicas_seen.insert(address, now);
+            }
+        }
+        self.noted_at = Some(now);
+    }
+
+    /// The replicas that have left and were not replaced, each with the last time at which it was connected.
+    pub(super) fn lost_replicas(&self) -> impl Iterator<Item = (&String, &Instant)> {
+        let seen = self.replicas_seen.iter();
+        seen.filter(|(_, at)| Some(**at) != self.noted_at)
     }
 }

@@ -18,6 +18,7 @@ mod history;
 mod incidents;
 mod page;
 mod probes;
+mod readable;
 mod request;
 mod response;
 mod routes;
@@ -26,7 +27,7 @@ mod stalls;
 mod status;
 mod warnings;
 
-pub use analysis::traffic::{ClientTraffic, CoreTraffic, KeySampler};
+pub use analysis::traffic::{ClientTraffic, CoreTraffic, KeySampler, KeyUse};
 pub use exchange::{Answer, Answers, Exchange, Figures};
 pub use history::{CoreReading, Readings};
 pub use probes::{Turn, Vitals};

@@ -13,7 +13,10 @@ use crate::info::audience::Audience;
 use crate::info::families::{Families, Family, counter, gauge};
 use crate::info::other_sources::UP;
 use cluster::describe::Overview;
+use config::Settings;
 use engine::shard::DbIndex;
+use std::fmt::Display;
+use std::path::Path;
 
 const READY: Family = gauge("darter_ready", "1 if /readyz succeeds.");
 const WARNING: Family = gauge(
@@ -28,6 +31,23 @@ const WAIT: Family = counter(
     "darter_core_wait_seconds_total",
     "Time in which the core waited for a processor.",
 );
+const DIFFERENCE: Family = gauge(
+    "darter_setting_differs",
+    "1 while another server differs from this one in a setting that must agree.",
+);
+const BACKUP_AGE: Family = gauge(
+    "darter_last_backup_age_seconds",
+    "Time since darter backup has completed and verified a backup of this server.",
+);
+const BACKUP_TIME: Family = gauge(
+    "darter_last_backup_timestamp_seconds",
+    "Unix time of that backup.",
+);
+const DISK_FREE: Family = gauge(
+    "darter_disk_free_bytes",
+    "Space that the server can still use on the file system of a directory.",
+);
+const DISK_SIZE: Family = gauge("darter_disk_size_bytes", "Size of that file system.");
 
 /// A document that needs a report.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -146,5 +166,40 @@ fn metrics(facts: &Facts<'_>, audience: Audience) -> String {
             families.add(WAIT, &[("core", &core)], waiting.as_secs_f64());
         }
     }
+    let records = &facts.report.records;
+    for difference in records.differences.lock().lasting() {
+        let (server, setting) = (&difference.server, &difference.setting);
+        families.add(DIFFERENCE, &[("server", server), ("setting", setting)], 1);
+    }
+    if let Some(time) = *records.last_backup.lock() {
+        families.add(BACKUP_AGE, &[], facts.report.now.seconds() - time.seconds());
+        families.add(BACKUP_TIME, &[], time.seconds());
+    }
+    add_disks(&mut families, &facts.report.settings);
     families.into_text()
+}
+
+/// A directory that can't be read gets no sample, which an alert notices as an absence.
+fn add_disks(families: &mut Families, settings: &Settings) {
+    // The working directory is `dir`.
+    let tier = settings
+        .tier
+        .dir
+        .as_ref()
+        .map(|dir| ("tier-dir", dir.as_path()));
+    for (parameter, path) in [("dir", Path::new("."))].into_iter().chain(tier) {
+        if let Ok(disk) = rustix::fs::statvfs(path) {
+            let labels: &[(&str, &dyn Display)] = &[("parameter", &parameter)];
+            families.add(
+                DISK_FREE,
+                labels,
+                disk.f_bavail.saturating_mul(disk.f_frsize),
+            );
+            families.add(
+                DISK_SIZE,
+                labels,
+                disk.f_blocks.saturating_mul(disk.f_frsize),
+            );
+        }
+    }
 }

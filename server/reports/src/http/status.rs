@@ -1,13 +1,14 @@
 //! `/status.json`: the data of the status page.
 
 use super::history::{History, Point};
+use super::readable::{readable, readable_start, whole_characters};
 use super::routes::Facts;
 use super::warnings::WARNINGS;
 use crate::info::Report;
 use crate::info::audience::Audience;
 use crate::info::metrics::CoreFigures;
 use crate::records::client_stats::{ClientLoad, GroupedBy};
-use crate::records::identity::ClientIdentity;
+use crate::records::identity::{ClientIdentity, MAX_NAME_BYTES};
 use crate::records::slow_log::{Entry, LogKind};
 use cluster::describe::Overview;
 use cluster::nodes::{NodeFlags, NodeId, NodeInfo};
@@ -27,11 +28,12 @@ const MOST_COSTLY_COMMANDS: usize = 8;
 pub(super) fn write(facts: &Facts<'_>, audience: Audience) -> String {
     let report = facts.report;
     let (settings, keys) = (&report.settings, report.sum.all_databases());
-    let mut warnings = Vec::from_iter(WARNINGS.iter().filter(|it| (it.applies)(facts)));
-    warnings.cold_sort_by_key(|it| it.severity);
-    let warnings = warnings.iter().map(
-        |it| json!({ "severity": it.severity.name(), "problem": it.problem, "remedy": it.present_remedy(facts) }),
-    );
+    let warnings = WARNINGS.iter().filter(|warning| (warning.applies)(facts));
+    let mut warnings = Vec::from_iter(warnings.map(|warning| warning.shown(facts)));
+    warnings.cold_sort_by_key(|warning| warning.severity);
+    let warnings = warnings.iter().map(|warning| {
+        json!({ "severity": warning.severity.name(), "problem": warning.problem, "remedy": warning.remedy })
+    });
     let replicas = replicas(facts);
     let status = json!({
         "version": identity::VERSION,
@@ -48,6 +50,7 @@ pub(super) fn write(facts: &Facts<'_>, audience: Audience) -> String {
         "clients": report.clients.connected.saturating_sub(replicas.len()),
         "blocked": report.sum.gauges.blocked,
         "memory": report.usage.used,
+        "limitedMemory": facts.sources.ledger.used(),
         "maxmemory": settings.memory.maxmemory.bytes(),
         "saved": report.storage.saves.last().saved.map(|at| report.now.seconds() - at.seconds()),
         "appendOnly": report.storage.append_only.phase() != Phase::Off,
@@ -61,6 +64,7 @@ pub(super) fn write(facts: &Facts<'_>, audience: Audience) -> String {
         "loads": client_loads(report, audience),
         "primary": primary(facts),
         "replicas": replicas,
+        "lostReplicas": lost_replicas(facts.history),
         "nodes": facts.cluster.map(nodes),
         "groups": report.sentinel.as_ref().map(|it| Value::from_iter(it.groups.iter().map(group))),
     });
@@ -160,18 +164,27 @@ fn slow_commands(report: &Report) -> Value {
         json!({
             "age": report.now.seconds() - entry.time,
             "micros": entry.amount,
-            "words": Value::from_iter(entry.words.iter().map(|word| readable(word))),
+            "words": Value::from_iter(entry.words.iter().map(|word| logged_word(word))),
             "client": client_fields(&entry.who),
         })
     }))
+}
+
+/// A word of the slow log, which cuts long words at a fixed byte and appends a remark.
+fn logged_word(word: &[u8]) -> String {
+    let remark = word.windows(5).rposition(|part| part == b"... (");
+    match remark.filter(|_| word.ends_with(b" more bytes)")) {
+        Some(at) => readable(whole_characters(&word[..at])) + &readable(&word[at..]),
+        None => readable(word),
+    }
 }
 
 /// The facts by which the page names a client.
 pub(super) fn client_fields(client: &ClientIdentity) -> Value {
     json!({
         "address": client.peer,
-        "name": readable(&client.name),
-        "user": readable(&client.user),
+        "name": readable_start(&client.name, MAX_NAME_BYTES),
+        "user": readable_start(&client.user, MAX_NAME_BYTES),
         "library": format!("{} {}", readable(&client.lib_name), readable(&client.lib_version)).trim(),
     })
 }
@@ -180,7 +193,7 @@ fn client_loads(report: &Report, audience: Audience) -> Option<Value> {
     let stats = report.client_stats(audience)?;
     let row = |(name, load): (&[u8], ClientLoad)| {
         json!({
-            "name": readable(name),
+            "name": readable_start(name, MAX_NAME_BYTES),
             "commands": load.commands,
             "micros": report.instance.micros(load.time),
             "bytes": load.received + load.sent,
@@ -239,7 +252,7 @@ fn primary(
             _ => "down",
         },
         "behind": link.unapplied,
-        "silent": (report.steady.0 - link.received_at.0).max(0) / 1000,
+        "silent": link.heard_at.map(|at| (report.steady.0 - at.0).max(0) / 1000),
     }))
 }
 
@@ -265,6 +278,12 @@ fn replicas(
         })
     };
     state.primary().replicas().iter().map(replica).collect()
+}
+
+fn lost_replicas(history: &History) -> Value {
+    Value::from_iter(history.incidents.lost_replicas().map(|(address, seen)| {
+        json!({ "address": readable(address.as_bytes()), "state": "down", "silent": seen.elapsed().as_secs() })
+    }))
 }
 
 fn nodes(cluster: &Overview) -> Value {
@@ -303,19 +322,4 @@ fn group(group: &GroupSummary) -> Value {
         "replicas": [group.usable_replicas, group.replicas],
         "sentinels": [group.usable_sentinels, group.sentinels],
     })
-}
-
-/// Text of a client's bytes. Invalid and invisible ones are escaped, so that a key can't hide or reorder the text around it.
-pub(super) fn readable(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    for chunk in bytes.utf8_chunks() {
-        for letter in chunk.valid().chars() {
-            match letter {
-                '"' | '\'' => text.push(letter),
-                _ => text.extend(letter.escape_debug()),
-            }
-        }
-        text.extend(chunk.invalid().escape_ascii().map(char::from));
-    }
-    text
 }

@@ -1,6 +1,7 @@
 //! Conditions that an operator should mend, each with its remedy. The status page and `darter_warning` follow from this table.
 
 use super::access::has_any_open_port;
+use super::readable::readable;
 use super::routes::Facts;
 use super::stalls::Stall;
 use crate::info::budgets::container_minimum;
@@ -10,6 +11,7 @@ use config::topic::memory::EvictionPolicy;
 use config::topic::threads::IoBackend;
 use sentinel_protocol::GroupSummary;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use storage::replication::replica::following::ReplicationRole;
 use storage::tier::shared::Trouble;
 use tls::WARNING_DAYS;
@@ -50,18 +52,63 @@ pub(super) struct Warning {
 /// Name of the warning whose remedy depends on the state of the group.
 const MEMBERS_MISSING: &str = "members_missing";
 
+/// Name of the warning whose remedy lists the differences.
+const SERVERS_DIFFER: &str = "servers_differ";
+/// Number of differences that it lists at most.
+const MAX_LISTED_DIFFERENCES: usize = 10;
+
 /// Name of the warning that also applies if the cores give no report.
 pub(super) const UNANSWERED: &str = "clients_unanswered";
 
+/// Names of the warnings about refusals, which last longer than their cause so that a scrape sees them.
+const OUT_OF_MEMORY: &str = "out_of_memory";
+const CONNECTIONS_REFUSED: &str = "connections_refused";
+
+/// Time without a refusal after which the page speaks of it in the past, unless its cause is known to last.
+const REFUSAL_OVER: Duration = Duration::from_secs(3);
+
+/// A warning as the status page shows it.
+pub(super) struct ShownWarning {
+    pub(super) severity: Severity,
+    pub(super) problem: String,
+    pub(super) remedy: String,
+}
+
 impl Warning {
-    /// The remedy in the present state of the server.
-    pub(super) fn present_remedy(&self, facts: &Facts<'_>) -> String {
+    /// The text for the present state of the server.
+    pub(super) fn shown(&self, facts: &Facts<'_>) -> ShownWarning {
         let present = match self.name {
             MEMBERS_MISSING => obstacle(facts),
             UNANSWERED => why_unanswered(facts),
+            SERVERS_DIFFER => Some(format!("{} {}", listed_differences(facts), self.remedy)),
             _ => None,
         };
-        present.unwrap_or_else(|| self.remedy.to_owned())
+        let remedy = present.unwrap_or_else(|| self.remedy.to_owned());
+        let (severity, problem) = match self.as_past(facts) {
+            Some(problem) => (Severity::Notice, problem),
+            None => (self.severity, self.problem.to_owned()),
+        };
+        ShownWarning {
+            severity,
+            problem,
+            remedy,
+        }
+    }
+
+    /// The problem in the past tense, if it consists of refusals that have ended.
+    fn as_past(&self, facts: &Facts<'_>) -> Option<String> {
+        let incidents = &facts.history.incidents;
+        let limit = facts.report.settings.memory.maxmemory.bytes();
+        let is_full = limit > 0 && facts.sources.ledger.used() > limit;
+        let (incident, problem) = match self.name {
+            OUT_OF_MEMORY if !is_full => {
+                (&incidents.memory, "A write was refused for lack of memory")
+            }
+            CONNECTIONS_REFUSED => (&incidents.connections, "A connection was refused"),
+            _ => return None,
+        };
+        let age = incident.age().filter(|age| *age >= REFUSAL_OVER)?;
+        Some(format!("{problem} {} s ago", age.as_secs()))
     }
 }
 
@@ -129,7 +176,7 @@ pub(super) const WARNINGS: &[Warning] = &[
         applies: |facts| obstacle(facts).is_some(),
     },
     Warning {
-        name: "out_of_memory",
+        name: OUT_OF_MEMORY,
         severity: Severity::Critical,
         problem: "Writes are refused for lack of memory",
         remedy: "Raise maxmemory, delete keys, or choose a maxmemory-policy that finds keys to evict.",
@@ -143,7 +190,7 @@ pub(super) const WARNINGS: &[Warning] = &[
         applies: |facts| facts.history.incidents.unconfirmed.is_recent(),
     },
     Warning {
-        name: "connections_refused",
+        name: CONNECTIONS_REFUSED,
         severity: Severity::Warning,
         problem: "Connections are refused",
         remedy: "Raise maxclients, or set a password if protected mode refuses them.",
@@ -172,6 +219,13 @@ pub(super) const WARNINGS: &[Warning] = &[
                     it.usable_replicas < it.replicas || it.usable_sentinels < it.sentinels
                 })
         },
+    },
+    Warning {
+        name: SERVERS_DIFFER,
+        severity: Severity::Warning,
+        problem: "Another server differs in users or parameters that must agree",
+        remedy: "darter group diff shows the values, and darter group set, user and password change them everywhere.",
+        applies: |facts| !facts.report.records.differences.lock().lasting().is_empty(),
     },
     Warning {
         name: "replica_lags",
@@ -335,6 +389,20 @@ fn why_unanswered(facts: &Facts<'_>) -> Option<String> {
         return Some(format!("{} It came from {client}", stall.advice()));
     }
     Some(stall.advice().to_owned())
+}
+
+fn listed_differences(facts: &Facts<'_>) -> String {
+    let differences = facts.report.records.differences.lock();
+    let all = differences.lasting();
+    let listed = all.iter().take(MAX_LISTED_DIFFERENCES);
+    let listed =
+        listed.map(|one| format!("{} on {}", one.setting, readable(one.server.as_bytes())));
+    let end = if all.len() > MAX_LISTED_DIFFERENCES {
+        ", and more."
+    } else {
+        "."
+    };
+    Vec::from_iter(listed).join(", ") + end
 }
 
 fn obstacle(facts: &Facts<'_>) -> Option<String> {

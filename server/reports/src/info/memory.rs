@@ -163,6 +163,8 @@ fn budgets(report: &Report, text: &mut Text) {
     text.line("mem_allocator_caches", report.usage.figures.cached);
     text.line("mem_unexplained", Account::of(report).unexplained)
         .gauge("darter_memory_unexplained_bytes");
+    let percent = report.settings.memory.maxmemory.percent();
+    text.line("maxmemory_percent", percent.unwrap_or(0));
     text.line("maxmemory_withheld", report.memory.withheld)
         .gauge("darter_memory_withheld_bytes");
     let memory = &report.settings.memory;

@@ -41,6 +41,8 @@ pub struct Statistics {
     pub by_command: Vec<CommandCount>,
     /// Number of error replies by error code.
     pub errors: OrderedMap<String, u64>,
+    /// The code of the last error reply. The audit log clears it before a command.
+    pub last_error_code: String,
 }
 
 impl Statistics {
@@ -53,6 +55,7 @@ impl Statistics {
             over_limit: OverLimit::default(),
             by_command: vec![CommandCount::default(); table().len()],
             errors: OrderedMap::new(),
+            last_error_code: String::new(),
         }
     }
 
@@ -143,6 +146,7 @@ impl Statistics {
 
     fn count_errors(&mut self, code: &str, times: u64) {
         self.counts.error_replies += times;
+        code.clone_into(&mut self.last_error_code);
         if let Some(count) = self.errors.get_mut(code) {
             *count += times;
         } else if self.errors.len() < MOST_ERROR_KINDS || code == "OOM" {

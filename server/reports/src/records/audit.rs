@@ -2,9 +2,12 @@
 //!
 //! Invariant: a line has no password and no stored value. So arguments are left out unless their command is known to have neither.
 
-use super::identity::{ClientIdentity, shortened};
+use super::identity::{ClientIdentity, MAX_NAME_BYTES, shortened};
 use super::secrets::{REDACTED, shown};
+use acl::user::User;
+use acl::users::NewChannels;
 use config::change::is_secret;
+use config::topic::security::AUDIT_TARGET;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -18,7 +21,7 @@ use parking_lot::Mutex;
 use runtime::clock::Instant;
 use std::time::Duration;
 
-/// Number of words of a command that a line has at most.
+/// Number of arguments that a line has at most, unless its command has changed parameters or users.
 const MAX_WORDS: usize = 32;
 
 /// Number of failed logins that get a line in each [`LOGIN_PERIOD`]. Anyone who reaches a port could otherwise fill the disk.
@@ -39,40 +42,180 @@ pub fn is_audited(command: CommandId) -> bool {
     is_wanted && !row.has(Traits::ROUTINE) && !is_question_of_node
 }
 
-/// The text of an audited command: its name, the arguments that may be shown, and its database.
-pub fn describe(command: CommandId, db: DbIndex, args: &Args<'_>) -> String {
-    let mut text = table()
-        .full_name(command)
-        .to_string()
-        .replace('|', " ")
-        .to_uppercase();
-    let first = if table().parent(command).is_some() {
-        2
-    } else {
-        1
-    };
-    let end = (first + public_arguments(command))
-        .min(MAX_WORDS)
-        .min(args.len());
-    // Other reports hide the names of users, but an audit needs them.
-    let names_user = matches!(table().row(command).secrets(), Some(Secrets::From(2)));
-    let has_only_names = table().by_original_name(b"acl|deluser") == Some(command);
-    for (index, word) in shown(*args).enumerate().take(end).skip(first) {
-        let word = if may_be_misplaced_secret(args, index) {
-            REDACTED
-        } else if has_only_names || names_user && index == 2 {
-            args.at(index)
-        } else {
-            word
+/// The place in which a client has called a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Within {
+    /// A request of its own.
+    Request,
+    /// MULTI.
+    Transaction,
+    /// A script or a function.
+    Script,
+}
+
+/// What has come of a command. Of an error only the code is kept, as the rest may quote arguments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// It has run without an error.
+    Done,
+    /// It has run, and has replied with an error.
+    Failed(String),
+    /// It was not allowed to run.
+    Refused(String),
+    /// Another server runs it.
+    Forwarded,
+    /// It is about to run, and may end the process.
+    Begun,
+    /// Its client has left before the reply. The command may have run.
+    Unknown,
+}
+
+impl Outcome {
+    /// The outcome of a command with this reply.
+    pub fn of_reply(reply: &[u8]) -> Self {
+        match reply.strip_prefix(b"-") {
+            Some(error) => Outcome::Failed(code_of(error)),
+            None => Outcome::Done,
+        }
+    }
+
+    /// The outcome of a command that a check has stopped.
+    pub fn refused(error: &CommandError) -> Self {
+        Outcome::Refused(code_of(error.line().as_bytes()))
+    }
+
+    fn name_and_code(&self) -> (&'static str, Option<&str>) {
+        match self {
+            Outcome::Done => ("done", None),
+            Outcome::Failed(code) => ("failed", Some(code)),
+            Outcome::Refused(code) => ("refused", Some(code)),
+            Outcome::Forwarded => ("forwarded", None),
+            Outcome::Begun => ("begun", None),
+            Outcome::Unknown => ("unknown", None),
+        }
+    }
+}
+
+fn code_of(error: &[u8]) -> String {
+    let code = error
+        .iter()
+        .take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_');
+    code.map(|&byte| char::from(byte)).collect()
+}
+
+/// A call of an audited command, without its secrets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuditedCall {
+    name: String,
+    /// The first arguments, quoted.
+    shown: Vec<String>,
+    argument_count: usize,
+    db: DbIndex,
+    within: Within,
+}
+
+impl AuditedCall {
+    /// Describes a call in the database `db`.
+    pub fn new(command: CommandId, db: DbIndex, args: &Args<'_>, within: Within) -> Self {
+        let name = table().full_name(command).to_string();
+        let first = 1 + usize::from(table().parent(command).is_some());
+        let is_named = |name: &[u8]| table().by_original_name(name) == Some(command);
+        let (has_rules, has_only_names) = (is_named(b"acl|setuser"), is_named(b"acl|deluser"));
+        // Other reports hide the names of users, but an audit needs them.
+        let names_user = matches!(table().row(command).secrets(), Some(Secrets::From(2)));
+        let words = shown(*args).enumerate().skip(first);
+        let words = words.take(public_arguments(command)).map(|(index, word)| {
+            let word = if has_rules && index > first {
+                &rule_without_secret(args.at(index))
+            } else if may_be_misplaced_secret(args, index) {
+                REDACTED
+            } else if has_only_names || names_user && index == first {
+                args.at(index)
+            } else {
+                word
+            };
+            let mut quoted = String::new();
+            push_quoted(&mut quoted, shortened(word));
+            let mark = if word.len() > MAX_NAME_BYTES {
+                "..."
+            } else {
+                ""
+            };
+            format!("{}{mark}", UserData(quoted))
+        });
+        AuditedCall {
+            name: name.replace('|', " ").to_uppercase(),
+            shown: words.collect(),
+            argument_count: args.len().saturating_sub(first),
+            db,
+            within,
+        }
+    }
+
+    /// Writes the line of this call.
+    pub fn log(&self, outcome: &Outcome, client: &ClientIdentity) {
+        let arguments = self.arguments(outcome);
+        let space = if arguments.is_empty() { "" } else { " " };
+        let (outcome_name, error) = outcome.name_and_code();
+        let result = match (outcome, error) {
+            (Outcome::Done, _) => String::new(),
+            (Outcome::Unknown, _) => " with an unknown outcome".to_owned(),
+            (_, Some(code)) => format!(" {outcome_name} with {code}"),
+            (_, None) => format!(" {outcome_name}"),
         };
-        let mut quoted = String::new();
-        push_quoted(&mut quoted, shortened(word));
-        text += &format!(" {}", UserData(quoted));
+        let (within, place) = match self.within {
+            Within::Request => (None, ""),
+            Within::Transaction => (Some("transaction"), " in a transaction"),
+            Within::Script => (Some("script"), " in a script"),
+        };
+        tracing::warn!(
+            target: AUDIT_TARGET,
+            audit = self.name,
+            arguments,
+            database = self.db.0,
+            outcome = outcome_name,
+            error,
+            within,
+            user = %UserData(client.user.escape_ascii()),
+            client = client.id,
+            peer = client.peer,
+            "Audit: {}{space}{arguments} in database {}{result}{place}, by {}",
+            self.name,
+            self.db.0,
+            client.logged()
+        );
     }
-    if end < args.len() {
-        text += &format!(" ({} more)", args.len() - end);
+
+    fn arguments(&self, outcome: &Outcome) -> String {
+        // Any user can have a command refused, so that line must stay short.
+        let count = match outcome {
+            Outcome::Refused(_) => self.shown.len().min(MAX_WORDS),
+            _ => self.shown.len(),
+        };
+        let hidden = self.argument_count - count;
+        let rest = (hidden > 0).then(|| format!("({hidden} more)"));
+        Vec::from_iter(self.shown[..count].iter().cloned().chain(rest)).join(" ")
     }
-    format!("{text} in database {}", db.0)
+}
+
+/// A word of ACL SETUSER as the log shows it. A word that is no valid rule may be a mistyped password.
+fn rule_without_secret(word: &[u8]) -> Vec<u8> {
+    if let [sign @ (b'>' | b'<' | b'#' | b'!'), ..] = word {
+        return [&[*sign], REDACTED].concat();
+    }
+    // A selector is one word with several rules, or is spread over several words.
+    let is_public_rule = |part: &[u8]| {
+        let rule = part.strip_prefix(b"(").unwrap_or(part);
+        let rule = rule.strip_suffix(b")").unwrap_or(rule);
+        let mut user = User::new(b"", 0, NewChannels::None);
+        let is_valid = user.apply(rule, NewChannels::None).is_ok();
+        is_valid && user.passwords().hashes().is_empty()
+    };
+    if word.split(|byte| *byte == b' ').all(is_public_rule) {
+        word.to_vec()
+    } else {
+        REDACTED.to_vec()
+    }
 }
 
 /// True for a word that looks like a password, whatever its command expects there. Mistyped commands are logged, too.
@@ -84,36 +227,46 @@ fn may_be_misplaced_secret(args: &Args<'_>, index: usize) -> bool {
     is_rule || is_url || follows_option || is_secret(&args.at(index - 1).to_ascii_lowercase())
 }
 
-/// The text of a described command that was refused. Only the error's code is shown, as the rest may quote arguments.
-pub fn refused(command: &str, error: &CommandError) -> String {
-    let code = error.line().split(' ').next().unwrap_or_default();
-    format!("{command} refused with {code}")
-}
-
 /// Number of a command's first arguments that can't be stored values or code.
 fn public_arguments(command: CommandId) -> usize {
     let row = table().row(command);
     match row.secrets() {
         Some(Secrets::InCommand(_)) => 1,
         _ if row.flags.contains(Flags::PROTECTED) || row.has(Traits::FROM_NODES) => 0,
+        // These commands change parameters and users. A limit would let the last change pass unseen.
+        Some(_) if row.flags.contains(Flags::ADMIN) => usize::MAX,
         _ if row.flags.contains(Flags::ADMIN)
             || row.has(Traits::AUDITED)
             || row.acl.contains(Acl::KEYSPACE) =>
         {
             MAX_WORDS
         }
+        // The name of an index, and the option that deletes its documents or the other name of an alias.
+        _ if row.flags.contains(Flags::DEFINES_INDEX) => 2,
         // The name of an index or a library.
         _ if row.acl.contains(Acl::SEARCH) || command.is(Known::FunctionDelete) => 1,
         _ => 0,
     }
 }
 
-/// Logs an event with its client. It is a warning, so that no usual `loglevel` hides it.
-pub fn log(event: &str, client: &ClientIdentity) {
+/// Logs that a script has called more distinct commands than were kept.
+pub fn log_further_calls(client: &ClientIdentity) {
+    log_event(
+        "further commands",
+        "unknown",
+        "further commands in a script",
+        client,
+    );
+}
+
+fn log_event(name: &str, outcome: &str, text: &str, client: &ClientIdentity) {
     tracing::warn!(
+        target: AUDIT_TARGET,
+        audit = name,
+        outcome,
         client = client.id,
         peer = client.peer,
-        "Audit: {event}, by {}",
+        "Audit: {text}, by {}",
         client.logged()
     );
 }
@@ -123,22 +276,24 @@ pub fn log_failed_login(user: Option<&[u8]>, client: &ClientIdentity) {
     let count = count_failed_login();
     if count == MAX_LOGGED_LOGINS + 1 {
         tracing::warn!(
+            target: AUDIT_TARGET,
+            audit = "further logins",
+            outcome = "failed",
             "Audit: further logins have failed. For up to a minute, only ACL LOG and acl_access_denied_auth count them"
         );
     }
     if count > MAX_LOGGED_LOGINS {
         return;
     }
-    match user {
-        Some(name) => log(
-            &format!(
-                "failed login as {}",
-                UserData(shortened(name).escape_ascii())
-            ),
-            client,
-        ),
-        None => log("failed login as an unknown user", client),
-    }
+    let user = user.map_or("an unknown user".to_owned(), |name| {
+        UserData(shortened(name).escape_ascii()).to_string()
+    });
+    log_event(
+        "login",
+        "failed",
+        &format!("failed login as {user}"),
+        client,
+    );
 }
 
 /// Counts a failed login, and returns its number within the current period.

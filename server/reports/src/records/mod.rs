@@ -2,6 +2,7 @@
 
 pub mod audit;
 pub mod client_stats;
+pub mod differences;
 pub mod hot_keys;
 pub mod identity;
 pub mod monitor;
@@ -11,6 +12,8 @@ pub mod slow_log;
 
 use crate::info::usage::MemoryMarks;
 use client_stats::ClientStats;
+use differences::Differences;
+use engine::time::UnixMillis;
 use hot_keys::Searches;
 use identity::ClientIdentity;
 use monitor::Monitors;
@@ -29,6 +32,10 @@ pub struct Records {
     pub monitors: Monitors,
     /// The last search of HOTKEYS.
     pub hot_keys: Mutex<Searches>,
+    /// The settings in which other servers differ from this one.
+    pub differences: Mutex<Differences>,
+    /// The time at which `darter backup` has last reported a complete and verified backup of this server.
+    pub last_backup: Mutex<Option<UnixMillis>>,
     command_logs: [Mutex<SlowLog>; 3],
 }
 
@@ -41,6 +48,8 @@ impl Records {
             hot_keys: Mutex::default(),
             client_stats: Mutex::default(),
             paused_by: Mutex::default(),
+            differences: Mutex::default(),
+            last_backup: Mutex::default(),
             command_logs: Default::default(),
         }
     }

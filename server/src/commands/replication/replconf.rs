@@ -2,6 +2,7 @@
 
 use super::FLAGS;
 use crate::commands::call::{Answered, Call, Done, Handler};
+use crate::replication::agreement::take_fingerprints;
 use crate::replication::members::on_primary::{greet_member, member_stops};
 use crate::replication::members::takeover::hand_over_to;
 use crate::replication::primary::delivery::replica_acknowledges;
@@ -12,7 +13,7 @@ use engine::command::head::{Head, Known, Route};
 use engine::command::number::integer;
 use engine::command::row::row;
 use engine::command::spec::{Arity, Command, Docs};
-use engine::command::traits::Traits;
+use engine::command::traits::{OptionValues, Secrets, Traits};
 use engine::resp::reply::ReplyWriter;
 use replication::ReplicationOffset;
 use replication::arguments::replconf::introduce;
@@ -22,7 +23,8 @@ pub(super) const REPLCONF: Command = row(
     Head::server("replconf", Route::Refused)
         .with(Traits::ROUTINE)
         .known_as(Known::Replconf)
-        .with(Traits::SKIPPED_IN_REPLAY),
+        .with(Traits::SKIPPED_IN_REPLAY)
+        .secrets(Secrets::InOptions(1, option_values)),
     &Handler(replconf),
     Arity::AtLeast(1),
     FLAGS
@@ -37,6 +39,14 @@ pub(super) const REPLCONF: Command = row(
     )
     .internal(),
 );
+
+/// The fingerprints would let a reader of the slow log test guesses of a password.
+fn option_values(name: &[u8]) -> Option<OptionValues> {
+    Some(match name {
+        b"fingerprints" => OptionValues::Secret(1),
+        _ => OptionValues::Public(1),
+    })
+}
 
 fn replconf(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     if args.len().is_multiple_of(2) {
@@ -61,6 +71,12 @@ fn replconf(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -
         }
         return Ok(Answered::Now);
     }
+    if args.is(1, "backup") && args.is(2, "verified") {
+        let context = &call.core.context;
+        *context.process.records.last_backup.lock() = Some(context.now);
+        reply.ok();
+        return Ok(Answered::Now);
+    }
     let introduction = call.connection.replication.introduction();
     for at in (1..args.len()).step_by(2) {
         introduce(introduction, args, at)?;
@@ -69,7 +85,8 @@ fn replconf(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -
     Ok(Answered::Now)
 }
 
-/// Handles REPLCONF ACK offset [FACK offset], and the words STOPPING and TAKEOVER of members. None has a reply.
+/// Handles REPLCONF ACK offset [FACK offset], the words STOPPING and TAKEOVER of members, and SETTINGS FINGERPRINTS line.
+/// None has a reply.
 fn acknowledge(call: &mut Call<'_>, args: &Args<'_>) {
     let offset = |at: usize| {
         let number = integer(args.get(at)?).ok()?;
@@ -83,6 +100,10 @@ fn acknowledge(call: &mut Call<'_>, args: &Args<'_>) {
     }
     if args.is(2, "takeover") {
         return hand_over_to(&mut call.core.context, call.connection);
+    }
+    if args.is(2, "settings") {
+        let line = args.get(4).unwrap_or_default();
+        return take_fingerprints(&call.core.context, call.connection, line);
     }
     let durable = if args.is(3, "fack") { offset(4) } else { None };
     if let Some(received) = offset(2) {

@@ -230,7 +230,7 @@ pub(super) fn apply_units(
 ) -> Result<(), String> {
     let (db, first) = (applying.db(), applying.sent.len());
     let result = submit_units(core, applying);
-    if core.monitoring.is_active
+    if (core.monitoring.is_active || core.monitoring.samples_keys())
         && let Some(primary) = primary
     {
         show_stream(core, primary, db, &applying.sent[first..]);

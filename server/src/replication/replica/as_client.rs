@@ -37,7 +37,7 @@ pub(super) fn as_client(context: &CoreContext, ends: Ends) -> Box<Connection> {
     Box::new(client)
 }
 
-/// Reports to MONITOR the commands of a part of the stream, which has whole commands and begins in the database `db`.
+/// Reports to MONITOR and to an analysis of the status page the commands of a part of the stream, which has whole commands and begins in the database `db`.
 #[cold]
 pub(super) fn show_stream(
     core: &mut ServerCore,
@@ -69,6 +69,7 @@ fn show_recorded(core: &mut ServerCore, primary: &mut Connection, args: &Args<'_
     {
         primary.db = db;
     }
+    core.monitoring.sample_replicated(primary, *args);
     // A primary knows nothing of this server's `rename-command`.
     let command = table().resolve(args).ok();
     if let Some(command) = command.or_else(|| table().find_original(args)) {

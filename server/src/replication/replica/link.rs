@@ -82,9 +82,13 @@ pub(crate) struct Followed {
     /// True from the load of a snapshot until the stream after it has begun.
     awaits_stream: bool,
     lost: Option<SteadyMillis>,
+    /// Time at which the last bytes arrived from the primary.
+    heard_at: Option<SteadyMillis>,
     /// End of the wait for a place in the list of members, after the first link or a full sync.
     listing_due: Option<SteadyMillis>,
     reported: Option<(SteadyMillis, LinkState)>,
+    /// The fingerprints that the primary has got on this connection.
+    sent_fingerprints: Option<String>,
     /// The earliest time at which the name of a silent primary is looked up again.
     next_lookup: SteadyMillis,
 }
@@ -114,8 +118,10 @@ impl Followed {
             was_joined: false,
             awaits_stream: false,
             lost: None,
+            heard_at: None,
             listing_due: None,
             reported: None,
+            sent_fingerprints: None,
             next_lookup: SteadyMillis(0),
         }
     }
@@ -432,6 +438,7 @@ fn report_link(context: &mut CoreContext, followed: &mut Followed) {
         primary: followed.primary.clone(),
         state,
         received_at: followed.link.received_at(),
+        heard_at: followed.heard_at,
         lost: followed.lost,
         arriving: followed.link.arriving(),
         was_joined: followed.was_joined,

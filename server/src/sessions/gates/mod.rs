@@ -293,7 +293,8 @@ impl ServerCore {
         let attempt = self
             .monitoring
             .audits
-            .then(|| Attempt::new(connection, command, args, databases));
+            .then(|| Attempt::new(connection, command, args, databases))
+            .flatten();
         let of_command = GateSet::of_command(table().row(command).flags);
         let active = self.sessions.gates | connection.gates | of_command;
         let mut candidate = Candidate {
@@ -308,7 +309,7 @@ impl ServerCore {
             decision = revise(&mut candidate, decision);
         }
         if let Some(attempt) = attempt {
-            attempt.log(connection, &decision);
+            attempt.follow(&mut self.context, connection, &decision);
         }
         decision
     }

@@ -46,6 +46,8 @@ pub(super) struct Assembly {
     pub(super) shown: usize,
     /// True if EXEC began under CLIENT REPLY OFF, so that its array has no header.
     pub(super) is_muted: bool,
+    /// True if the audit log was on when EXEC began, and the transaction has a command for it.
+    pub(super) is_audited: bool,
     /// Arguments of EXEC.
     pub(super) exec: OwnedArgs,
 }
@@ -61,6 +63,17 @@ impl Assembly {
                 reply.clear();
             }
         }
+    }
+
+    /// The commands up to the index `end` that have not been reported yet, with their replies.
+    pub(super) fn newly_answered(
+        &self,
+        end: usize,
+    ) -> impl Iterator<Item = (&QueuedCommand, &[u8])> {
+        let replies = self.pieces[self.shown..end].iter().flatten();
+        self.queue[self.shown..]
+            .iter()
+            .zip(replies.map(Vec::as_slice))
     }
 
     /// Returns the index of the first missing reply.

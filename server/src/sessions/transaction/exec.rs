@@ -23,6 +23,7 @@ use engine::command::traits::Traits;
 use engine::order::core::Queued;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
+use reports::records::audit;
 
 impl ServerCore {
     /// Runs the transaction of `connection`. `args` are the arguments of EXEC.
@@ -52,6 +53,8 @@ impl ServerCore {
             sequence = Sequence::arrange(&mut queue.commands, circumstances)
                 .inspect_err(|_| end_watch(context, connection))?;
         }
+        let is_audited = self.monitoring.audits
+            && (queue.commands.iter()).any(|queued| audit::is_audited(queued.command));
         let request = next_request(context, connection);
         let watching = connection.transaction.state().take_watching();
         let locks = if has_steps {
@@ -62,9 +65,10 @@ impl ServerCore {
                 .commands
                 .iter()
                 .map(|queued| (queued.prepared, queued.args.as_args()));
-            // MONITOR reports the commands in order, and only once it is certain that the transaction runs.
-            let is_whole =
-                !queue.commands.iter().any(is_answered_here) && !self.monitoring.is_active;
+            // MONITOR and the audit log report the commands in order, and only once it is certain that the transaction runs.
+            let is_whole = !queue.commands.iter().any(is_answered_here)
+                && !self.monitoring.is_active
+                && !is_audited;
             let rows = commands.clone().map(|(prepared, _)| prepared.command.row);
             let engine = &mut context.engine;
             if is_whole && let Some(holder) = engine.only_holder(commands.clone()) {
@@ -103,6 +107,7 @@ impl ServerCore {
             sequence,
             shown: 0,
             is_muted: connection.is_muted(),
+            is_audited,
             exec: OwnedArgs::copy(args),
         });
         // Session commands may change the state of the connection, so its next requests wait until they have run.

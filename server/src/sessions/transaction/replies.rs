@@ -5,7 +5,7 @@ use crate::commands::call::Answered;
 use crate::core::context::CoreContext;
 use crate::core::{ServerCore, modules};
 use crate::log::replay::is_replay;
-use crate::monitoring::audit::{Attempt, is_login};
+use crate::monitoring::audit::log_queued;
 use crate::monitoring::monitor::show_command;
 use crate::monitoring::note_time;
 use crate::replication::replica::apply::is_stream;
@@ -156,6 +156,11 @@ impl ServerCore {
         while let Some(mut assembly) = connection.transaction.state().assembly.take() {
             let next = assembly.next_missing();
             let answered = next.unwrap_or(assembly.queue.len());
+            if assembly.is_audited {
+                for (queued, reply) in assembly.newly_answered(answered) {
+                    log_queued(connection, queued, reply);
+                }
+            }
             if connection.is_muted() {
                 assembly.mute_until(answered);
             }
@@ -185,15 +190,6 @@ impl ServerCore {
                 refuse_piece(&mut self.context, connection, piece, &refusal);
             } else if self.run_piece(connection, piece, command, args) == Answered::Later {
                 return;
-            }
-            let db = connection.db;
-            if self.monitoring.audits
-                && is_login(command)
-                && let Some(assembly) = connection.transaction.assembly()
-            {
-                let databases = self.context.settings.general.databases;
-                let rest = Attempt::of_queue(&assembly.queue[piece + 1..], db, databases);
-                rest.log(connection, &Ok(()));
             }
         }
     }

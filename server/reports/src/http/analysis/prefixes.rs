@@ -1,6 +1,6 @@
 //! Sums up sampled keys by their prefixes. A prefix is shown if it has much memory, so IDs need no rule.
 
-use crate::http::status::readable;
+use crate::http::readable::readable;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -28,10 +28,13 @@ pub(super) struct Samples {
     names: Vec<u8>,
 }
 
-/// The lengths of a key's prefixes. Other separators count only in keys without a colon.
+/// The lengths of a key's prefixes. Other separators count only after the last colon, as they often are part of a name before it.
 fn prefix_ends(key: &[u8]) -> impl DoubleEndedIterator<Item = usize> {
-    let separators: &[u8] = if key.contains(&b':') { b":" } else { b"/_.-|#" };
-    (1..=key.len()).filter(move |end| separators.contains(&key[end - 1]))
+    let last_colon = key.iter().rposition(|byte| *byte == b':');
+    let is_separator = move |at: usize| {
+        key[at] == b':' || b"/_.-|#".contains(&key[at]) && last_colon.is_none_or(|colon| at > colon)
+    };
+    (1..=key.len()).filter(move |end| is_separator(end - 1))
 }
 
 impl Samples {

@@ -1,7 +1,8 @@
 //! The keys and the clients that cause the load, during one second.
 
 use super::TOP;
-use crate::http::status::{client_fields, readable};
+use crate::http::readable::readable_start;
+use crate::http::status::client_fields;
 use crate::instance::Instance;
 use crate::records::client_stats::{ClientLoad, LoadTable};
 use crate::records::identity::ClientIdentity;
@@ -126,15 +127,39 @@ impl KeySampler {
                     .clone(),
                 weight: count * self.ratio,
             });
-            if samples.len() >= MAX_SAMPLES {
-                self.ratio *= 2;
-                samples.retain_mut(|sample| {
-                    sample.weight *= 2;
-                    self.random.below(2) == 0
-                });
-            }
+            self.thin_out(samples);
         }
         self.gap -= requests.len();
+    }
+
+    /// Adds some of the samples that another sampler has taken of the calls of a client's script.
+    pub fn adopt(
+        &mut self,
+        samples: &mut Vec<KeyUse>,
+        of_script: Vec<KeyUse>,
+        client: ClientIdentity,
+    ) {
+        let source = Arc::new(Source::from(client));
+        for sample in of_script {
+            if self.random.below(self.ratio) < sample.weight {
+                samples.push(KeyUse {
+                    key: sample.key,
+                    source: source.clone(),
+                    weight: sample.weight.max(self.ratio),
+                });
+                self.thin_out(samples);
+            }
+        }
+    }
+
+    fn thin_out(&mut self, samples: &mut Vec<KeyUse>) {
+        if samples.len() >= MAX_SAMPLES {
+            self.ratio *= 2;
+            samples.retain_mut(|sample| {
+                sample.weight *= 2;
+                self.random.below(2) == 0
+            });
+        }
     }
 }
 
@@ -162,7 +187,7 @@ pub(super) fn hottest_keys(
     let visible = ranked.into_iter().filter(|(key, _)| may_see(key));
     Value::from_iter(visible.take(TOP).map(|(key, samples)| {
         json!({
-            "key": readable(key),
+            "key": readable_start(key, MAX_KEY_BYTES),
             "share": uses(samples) as f64 / all as f64,
             "client": main_source(samples).filter(|_| clients == Clients::Shown),
         })

@@ -7,7 +7,7 @@
 use super::prefixes::Samples;
 use super::{TOP, Viewer};
 use crate::http::exchange::{Answer, Answers};
-use crate::http::status::readable;
+use crate::http::readable::readable_start;
 use engine::key::slot::Slot;
 use engine::keyspace::entry::Entry;
 use engine::order::ShardId;
@@ -246,7 +246,7 @@ impl Walk {
     }
 
     pub(super) fn result(&self) -> Value {
-        let row = |it: &LargeKey| json!({ "key": readable(&it.name), "db": it.db.0, "type": it.kind, "bytes": it.bytes });
+        let row = |it: &LargeKey| json!({ "key": readable_start(&it.name, NAME_KEPT), "db": it.db.0, "type": it.kind, "bytes": it.bytes });
         json!({ "prefixes": self.samples.tree(), "largest": Value::from_iter(self.largest.iter().map(row)) })
     }
 }

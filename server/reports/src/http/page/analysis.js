@@ -45,7 +45,7 @@ function showAnalysis({ memory, traffic, micros: time }) {
   const made = small(`Analysed at ${new Date().toLocaleTimeString()}, in ${micros(time)}. Sums are estimates.`);
   show("prefixes", [memory ? prefixes(memory.prefixes) : forbidden("SCAN and MEMORY USAGE"), made].flat());
   show("largest", memory && table(["Key", "Type", "Memory"], memory.largest.map(large)));
-  show("hottest", traffic.keys ? table(["Key", "Uses"], traffic.keys.map(hot), "No key was used twice.") : forbidden("HOTKEYS GET"));
+  show("hottest", traffic.keys ? table(["Key", "Uses"], traffic.keys.map(hot), "No key stood out in a sample of one second.") : forbidden("HOTKEYS GET"));
   if (traffic.clients) showRanking("busiest", "Client", traffic.clients, busy);
   else show("busiest", forbidden("CLIENT LIST"));
 }
@@ -55,7 +55,10 @@ document.querySelector("#analysis button").addEventListener("click", async ({ ta
   try {
     const response = await fetch(urlOf("analysis.json"));
     if (!response.ok) throw new Error((await response.text()).trim());
-    showAnalysis(await response.json());
+    const analysis = await response.json();
+    // The reader has asked for these figures, so no selection holds them back.
+    getSelection().removeAllRanges();
+    showAnalysis(analysis);
   } catch (error) {
     show("prefixes", warning("red", "The analysis has failed", error.message));
   }

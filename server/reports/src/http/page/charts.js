@@ -89,10 +89,10 @@ function drawChart({ format, axis, series, moment, legend, plot, content }, seco
   content.replaceChildren(...parts);
   moment.textContent = isPointing ? new Date(points.received - points.age[chosen] * 1000).toLocaleTimeString() : "";
   const [[main, mainTitle], [other, otherTitle, tint]] = series;
-  legend.replaceChildren(
+  reconcile(legend, [
     element("span", {}, element("b", {}, format(points[main][chosen])), small(mainTitle)),
     small(dot(tint, `${format(points[other][chosen])} ${otherTitle}`)),
-  );
+  ]);
 }
 
 function drawCharts() {

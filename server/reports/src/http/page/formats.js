@@ -17,6 +17,32 @@ const shape = (tag, attributes, ...children) => filled(document.createElementNS(
 const small = (...children) => element("small", {}, ...children);
 const dot = (tint, ...children) => element("span", { class: "dot", tint }, ...children);
 
+// Gives a node these children, but keeps those that it has wherever they fit. A replaced element would lose the focus, a
+// selection, and a click that has begun on it.
+function reconcile(node, children) {
+  const present = [...node.childNodes];
+  present.slice(children.length).forEach(surplus => surplus.remove());
+  children.forEach((next, index) => {
+    const old = present[index];
+    if (!old) node.append(next);
+    else if (old.nodeName !== next.nodeName) old.replaceWith(next);
+    else if (!old.isEqualNode(next)) assimilate(old, next);
+  });
+}
+
+function assimilate(old, next) {
+  if (old instanceof Text) {
+    old.data = next.data;
+    return;
+  }
+  for (const name of old.getAttributeNames().filter(name => !next.hasAttribute(name))) old.removeAttribute(name);
+  for (const { name, value } of next.attributes) {
+    if (name === "style") old.style.cssText = value;
+    else old.setAttribute(name, value);
+  }
+  reconcile(old, [...next.childNodes]);
+}
+
 function scaled(number, step, units) {
   if (number == null) return "–";
   let unit = 0;

@@ -11,15 +11,23 @@ const whoIs = ({ name, address, user, library }) => [name, address, user && `use
 const state = name => dot({ online: "teal", down: "red" }[name] ?? "amber", name);
 const warning = (tint, problem, remedy) => element("p", { class: "warning", tint }, element("b", {}, problem), remedy);
 
+// The newest content of each panel that stands still.
+const withheld = new Map();
+
 // Replaces the content of an element. Without content its panel is hidden.
 function show(id, content) {
-  const [node, selection] = [document.getElementById(id), getSelection()];
-  (node.closest("section") ?? node).hidden = !content;
-  // A reader who selects a key wants to copy it.
-  if (node.closest("section") && !selection.isCollapsed && node.contains(selection.anchorNode)) return;
-  const next = filled(node.cloneNode(), {}, [content || []].flat());
-  if (!next.isEqualNode(node)) node.replaceChildren(...next.childNodes);
+  const node = document.getElementById(id);
+  const panel = node.closest("section");
+  // A reader who selects a key wants to copy it, and rows would move away under the selection.
+  const isPaused = !!panel && !getSelection().isCollapsed && getSelection().containsNode(node, true);
+  panel?.classList.toggle("paused", isPaused);
+  if (isPaused) return withheld.set(id, content);
+  withheld.delete(id);
+  (panel ?? node).hidden = !content;
+  reconcile(node, [...filled(node.cloneNode(), {}, [content || []].flat()).childNodes]);
 }
+
+document.addEventListener("selectionchange", () => [...withheld].forEach(([id, content]) => show(id, content)));
 
 function table(heads, rows, ifEmpty = "None") {
   if (!rows.length) return element("p", { class: "empty" }, ifEmpty);
@@ -42,6 +50,7 @@ function showRanking(id, head, clients, describe) {
     const button = element("button", { "aria-pressed": measure === ranking.by, title: `Rank by ${title.toLowerCase()}` }, title);
     button.addEventListener("click", () => {
       ranking.by = measure;
+      getSelection().removeAllRanges();
       showRanking(id, head, ranking.clients, describe);
     });
     return button;
@@ -52,7 +61,7 @@ function showRanking(id, head, clients, describe) {
 }
 
 function totals(status) {
-  const limit = status.maxmemory ? `${percent(status.memory / status.maxmemory)} used, ` : "";
+  const limit = status.maxmemory ? `${percent(status.limitedMemory / status.maxmemory)} used, ` : "";
   return [
     ["Keys", count(status.keys), `${count(status.expiring)} with an expiry`],
     ["Clients", count(status.clients), `${count(status.blocked)} blocked`],
@@ -91,9 +100,11 @@ function search(indexes) {
   ]);
 }
 
-function replication({ primary, replicas }) {
-  const row = (link, role) => [[...named(link), small(role)], state(link.state), link.state === "online" ? bytes(link.behind) : "–", span(link.silent)];
-  const rows = [...(primary ? [row(primary, " primary")] : []), ...replicas.map(link => row(link, " replica"))];
+function replication({ primary, replicas, lostReplicas }) {
+  const silence = link => (link.silent == null ? "never heard" : span(link.silent));
+  const row = (link, role) => [[...named(link), small(role)], state(link.state), link.state === "online" ? bytes(link.behind) : "–", silence(link)];
+  const lost = lostReplicas.filter(({ address }) => !replicas.some(link => link.address === address));
+  const rows = [...(primary ? [row(primary, " primary")] : []), ...[...replicas, ...lost].map(link => row(link, " replica"))];
   return table(["Server", "Link", "Behind", "Silent for"], rows, "No replicas are connected.");
 }
 
@@ -144,6 +155,9 @@ function slowCommands({ slow }) {
   return table(["Command and client", "Took", "When"], slow.map(row), "No command has exceeded slowlog-log-slower-than.");
 }
 
+// The server's address on the page, and the time of its last answer.
+let lastAnswer = null;
+
 function showStatus(status) {
   const [place, hasData] = [`${status.machine}:${status.port}`, !status.groups];
   const role = hasData ? `${status.primary ? "Replica" : "Primary"}${status.nodes ? " in a cluster" : ""}` : "Sentinel";
@@ -154,7 +168,8 @@ function showStatus(status) {
   document.title = `${grave.length || status.unready ? `(${grave.length + !!status.unready}) ` : ""}${place} · Darter`;
   main.hidden = false;
   main.className = "";
-  show("identity", `${place} · ${role} · version ${status.version} · up ${span(status.uptime)}`);
+  lastAnswer = { place, at: new Date() };
+  show("identity", [`${place} · ${role} · version ${status.version} · up `, span(status.uptime)]);
   show("health", status.unready ? dot("red", "Not ready") : grave.length ? dot(tints[grave[0].severity], "Needs attention") : dot("teal", "Ready"));
   show("warnings", warnings);
   show("totals", hasData && totals(status));
@@ -174,6 +189,23 @@ function showStatus(status) {
   showHistory(status.history);
 }
 
+function showSilence(why) {
+  const since = lastAnswer && ` since ${lastAnswer.at.toLocaleString()}, for ${span((Date.now() - lastAnswer.at) / 1000)}`;
+  document.title = `No answer · ${lastAnswer?.place ?? location.host} · Darter`;
+  main.className = "stale";
+  show("health", dot("red", "No answer"));
+  show("warnings", warning("red", `The server has not answered${since ?? ""}`, `The figures are out of date. ${why}`));
+}
+
+// Waits a second, or ten in a hidden tab, of which only the title is seen.
+function nextTurn() {
+  const end = AbortSignal.timeout(document.hidden ? 10000 : 1000);
+  return new Promise(resolve => {
+    end.addEventListener("abort", resolve);
+    document.addEventListener("visibilitychange", resolve, { signal: end });
+  });
+}
+
 async function update() {
   let isRefused = false;
   try {
@@ -182,14 +214,10 @@ async function update() {
     if (!response.ok) throw new Error((await response.text()).trim());
     showStatus(await response.json());
   } catch (error) {
-    main.className = "stale";
-    show("health", dot("red", "No answer"));
-    show("warnings", warning("red", "The figures are out of date", `${error.message}. ${isRefused ? "Reload the page." : "Trying again."}`));
+    showSilence(`${error.message}. ${isRefused ? "Reload the page." : "Trying again."}`);
   }
   // Another attempt would open the login dialog again each second.
-  if (isRefused) return;
-  // A hidden tab gets no frames, and so costs the server nothing.
-  setTimeout(() => requestAnimationFrame(update), 1000);
+  if (!isRefused) nextTurn().then(update);
 }
 
 update();

@@ -57,6 +57,7 @@ pub(crate) fn primary_event(core: &mut ServerCore, peer: PeerId, event: PeerEven
         PeerEvent::Connected(ends) => greet_primary(context, &mut followed, ends, &mut actions),
         PeerEvent::Received(bytes) => {
             context.statistics.counts.primary_bytes_received += bytes.len() as u64;
+            followed.heard_at = Some(context.steady);
             if let Some(client) = &mut followed.client {
                 client.socket.last_active = context.steady;
             }
@@ -100,6 +101,7 @@ fn greet_primary(
     followed.conn = Some(ends.conn);
     followed.client = Some(as_client(context, ends));
     followed.is_paused = false;
+    followed.sent_fingerprints = None;
     let history = context.process.replication.history().clone();
     // Submitted units count, even before the flush of their tick.
     let (id, offset) = (
@@ -237,6 +239,29 @@ pub(in crate::replication) fn tell_primary(core: &mut ServerCore, word: &[u8]) {
     {
         let request = engine::resp::command::request(&[b"REPLCONF", b"ACK", word]);
         core.context.act(Output::Send(conn, request));
+    }
+}
+
+/// Sends the fingerprints of this replica's settings to a primary that is a Darter, unless it has them.
+pub(in crate::replication) fn report_fingerprints(core: &mut ServerCore, line: String) {
+    let following = &core.context.process.replication.following;
+    if let Some(followed) = &mut core.replication.followed
+        && followed.link.state() == LinkState::Connected
+        && following.follows_darter()
+        && followed.sent_fingerprints.as_ref() != Some(&line)
+        && let Some(conn) = followed.conn
+    {
+        // REPLCONF takes pairs of words.
+        let words = [
+            b"REPLCONF",
+            &b"ACK"[..],
+            b"SETTINGS",
+            b"FINGERPRINTS",
+            line.as_bytes(),
+        ];
+        core.context
+            .act(Output::Send(conn, engine::resp::command::request(&words)));
+        followed.sent_fingerprints = Some(line);
     }
 }
 

@@ -61,8 +61,10 @@ pub struct Report {
     pub primary: Primary,
     /// State of the link.
     pub state: LinkState,
-    /// Time at which the last data arrived from the primary.
+    /// Time at which the last data arrived from the primary, or at which the last attempt to connect began.
     pub received_at: SteadyMillis,
+    /// Time at which the last data arrived from the primary, on any connection. None if it has never answered.
+    pub heard_at: Option<SteadyMillis>,
     /// Time since which the stream has not arrived. None while it arrives.
     pub lost: Option<SteadyMillis>,
     /// Progress of the snapshot that is being received: bytes received, and its size if known.
@@ -95,6 +97,7 @@ impl Report {
             primary,
             state: LinkState::Connect,
             received_at: now,
+            heard_at: None,
             lost: None,
             arriving: None,
             was_joined: false,
@@ -134,6 +137,11 @@ impl Following {
     pub fn json_source(&self, settings: &Settings) -> Source {
         let detected = Source::ALL[usize::from(self.json_source.load(Ordering::Relaxed))];
         settings.replication.json_source.or(detected)
+    }
+
+    /// True unless the primary's RDB or INFO has shown another product.
+    pub fn follows_darter(&self) -> bool {
+        self.json_source.load(Ordering::Relaxed) == Source::Darter as u8
     }
 
     /// Records the source that the primary's RDB or INFO has shown.
