@@ -101,9 +101,15 @@ pub struct Origin {
     /// The same for gaps that the user has accepted. The backup counts as complete in spite of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted_gaps: Vec<String>,
-    /// Parameters of the server, each as its name, a blank and its value.
+    /// The parameters that a restore needs, each as its name, a blank and its value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<String>,
+    /// The lines of a configuration file for all parameters that differ from Darter's defaults, without the secret ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub configuration: Vec<String>,
+    /// The lines of a configuration file that declare the users, with the hashes of their passwords.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub users: Vec<String>,
 }
 
 /// The words around the slots in the line of `left-out` that names slots without an owner. Backups without the field `unowned-slots`
@@ -324,6 +330,8 @@ mod tests {
                 missing_slots: Some("0-9".to_owned()),
                 unowned_slots: Some("10-11".to_owned()),
                 left_out: vec!["a key".to_owned()],
+                configuration: vec!["maxmemory 1000000".to_owned()],
+                users: vec!["user default on nopass \"~a b\"".to_owned()],
                 settings: vec![
                     "dbfilename a.rdb".to_owned(),
                     "appenddirname ../log".to_owned(),

@@ -39,6 +39,11 @@ pub struct Target {
 }
 
 impl Target {
+    /// The newest version of the format that it reads. None for Valkey.
+    pub fn redis_format(self) -> Option<Version> {
+        (!self.is_valkey).then_some(self.version)
+    }
+
     fn has(self, origin: Origin) -> bool {
         match origin {
             Origin::Redis7 => true,

@@ -22,14 +22,35 @@ const UNCHANGED: &str =
 /// # Errors
 /// All errors of the file in one message, in Redis's words.
 pub fn load(path: &Path, password: Option<&[u8]>, channels: NewChannels) -> Result<Users, String> {
-    let text = runtime::host::disk().read_all(path).map_err(|error| {
+    parse(
+        &read(path)?,
+        &path.display().to_string(),
+        password,
+        channels,
+    )
+}
+
+/// A message for each line that keeps a file from loading.
+pub fn faults(path: &Path, channels: NewChannels) -> Vec<String> {
+    let name = path.display().to_string();
+    let faults = match read(path) {
+        Ok(text) => parse_lines(&text, &name, None, channels).1,
+        Err(why) => vec![why],
+    };
+    faults
+        .iter()
+        .map(|fault| fault.trim_end().to_owned())
+        .collect()
+}
+
+fn read(path: &Path) -> Result<Vec<u8>, String> {
+    runtime::host::disk().read_all(path).map_err(|error| {
         let path = path.display();
         format!(
             "Error loading ACLs, opening file '{path}': {}",
             os_text(&error)
         )
-    })?;
-    parse(&text, &path.display().to_string(), password, channels)
+    })
 }
 
 /// Replaces the file of users atomically.
@@ -51,9 +72,22 @@ fn parse(
     password: Option<&[u8]>,
     channels: NewChannels,
 ) -> Result<Users, String> {
+    match parse_lines(text, name, password, channels) {
+        (users, errors) if errors.is_empty() => Ok(users),
+        (_, errors) => Err(errors.concat() + UNCHANGED),
+    }
+}
+
+/// The users of the good lines, and a message for each bad line.
+fn parse_lines(
+    text: &[u8],
+    name: &str,
+    password: Option<&[u8]>,
+    channels: NewChannels,
+) -> (Users, Vec<String>) {
     let mut users = Users::new(password);
     let mut seen = HashSet::new();
-    let mut errors = String::new();
+    let mut errors = Vec::new();
     for (number, line) in (1..).zip(config::redis_file::lines(text)) {
         let line = line.trim_ascii();
         if line.is_empty() || line.starts_with(b"#") {
@@ -61,17 +95,14 @@ fn parse(
         }
         match user(line, channels) {
             Ok(user) if seen.insert(user.name().to_vec()) => users.put(user),
-            Ok(user) => errors.push_str(&format!(
+            Ok(user) => errors.push(format!(
                 "WARNING: Duplicate user '{}' found on line {number}. ",
                 printed(user.name())
             )),
-            Err(fault) => errors.push_str(&fault.message(name, number)),
+            Err(fault) => errors.push(fault.message(name, number)),
         }
     }
-    if errors.is_empty() {
-        return Ok(users);
-    }
-    Err(errors + UNCHANGED)
+    (users, errors)
 }
 
 /// Error in a line.

@@ -3,7 +3,7 @@
 use engine::command::error::printed;
 
 use super::file;
-use super::rule::{RuleError, rules};
+use super::rule::{RuleError, has_blanks, rules};
 use super::user::User;
 use super::users::{NewChannels, SetError, Users};
 use config::Settings;
@@ -21,37 +21,52 @@ const HARMLESS_RULES: [&[u8]; 4] = [b"+ping", b"+auth", b"+hello", b"+quit"];
 /// # Errors
 /// The first error.
 pub fn check(lines: &[Directive]) -> Result<(), Fatal> {
-    for (index, line) in lines.iter().enumerate() {
-        let earlier = &lines[..index];
-        let refused = |word: &[u8], why: &str| {
-            line.refused(format!(
-                "Error in user declaration '{}': {why}",
-                printed(word)
-            ))
-        };
-        let Some((name, words)) = line.words.split_first() else {
-            continue;
-        };
-        if earlier
-            .iter()
-            .any(|other| other.words.first() == Some(name))
-        {
-            let why = "Duplicate user found. A user can only be defined once in config files";
-            return Err(refused(name, why));
-        }
-        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        let rules = rules(&words).map_err(|first| {
-            refused(
-                words[first.0],
-                "Unmatched parenthesis in selector definition",
-            )
-        })?;
-        let mut user = User::new(name, 0, NewChannels::None);
-        for rule in rules {
-            match user.apply(&rule, NewChannels::None) {
-                Ok(()) | Err(RuleError::Unknown) => {}
-                Err(why) => return Err(refused(&rule, &why.to_string())),
-            }
+    (0..lines.len()).try_for_each(|index| check_line(&lines[index], &lines[..index], false))
+}
+
+/// All errors of `user` lines that stop a start. Names of commands are checked if the caller `knows_commands`.
+pub fn faults(settings: &Settings, lines: &[Directive], knows_commands: bool) -> Vec<Fatal> {
+    let fault = |index: usize| check_line(&lines[index], &lines[..index], knows_commands).err();
+    let beside_file = lines
+        .first()
+        .filter(|_| !settings.security.aclfile.is_empty());
+    let conflict =
+        beside_file.map(|line| line.refused("users can't be declared beside an aclfile"));
+    (0..lines.len()).filter_map(fault).chain(conflict).collect()
+}
+
+fn check_line(line: &Directive, earlier: &[Directive], knows_commands: bool) -> Result<(), Fatal> {
+    let refused = |word: &[u8], why: &str| {
+        line.refused(format!(
+            "Error in user declaration '{}': {why}",
+            printed(word)
+        ))
+    };
+    let Some((name, words)) = line.words.split_first() else {
+        return Ok(());
+    };
+    if earlier
+        .iter()
+        .any(|other| other.words.first() == Some(name))
+    {
+        let why = "Duplicate user found. A user can only be defined once in config files";
+        return Err(refused(name, why));
+    }
+    if knows_commands && has_blanks(name) {
+        return Err(refused(name, &SetError::Name.to_string()));
+    }
+    let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+    let rules = rules(&words).map_err(|first| {
+        refused(
+            words[first.0],
+            "Unmatched parenthesis in selector definition",
+        )
+    })?;
+    let mut user = User::new(name, 0, NewChannels::None);
+    for rule in rules {
+        match user.apply(&rule, NewChannels::None) {
+            Err(RuleError::Unknown) if !knows_commands => {}
+            result => result.map_err(|why| refused(&rule, &why.to_string()))?,
         }
     }
     Ok(())

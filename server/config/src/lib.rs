@@ -28,6 +28,7 @@ pub mod identity;
 pub mod load;
 pub mod memory_size;
 mod migration;
+pub mod other_servers;
 pub mod parameter;
 pub mod query;
 pub mod redis_file;

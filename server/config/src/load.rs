@@ -139,7 +139,47 @@ pub fn load(sources: &Sources, stdin: &mut dyn Read) -> Result<Loaded, Fatal> {
         loader.lists.remove(name);
     }
     loader.redis_text(&sources.flags, &Origin::Flags)?;
-    loader.finish(source)
+    loader.open_logs()?;
+    loader.check_whole()?;
+    Ok(loader.finish(source))
+}
+
+/// Result of [`inspect`].
+#[derive(Debug)]
+pub struct Inspected {
+    /// The result of the good lines.
+    pub loaded: Loaded,
+    /// The good lines that set parameters.
+    pub parameters: Vec<Directive>,
+    /// All that would stop a start, apart from errors in the deferred directives.
+    pub faults: Vec<Fatal>,
+    /// True if the file is in TOML.
+    pub is_toml: bool,
+}
+
+/// Reads the `text` of a file and the files that it includes, and goes on after a bad line. Creates no file.
+pub fn inspect(path: &Path, text: &[u8], is_sentinel: bool) -> Inspected {
+    let mut loader = Loader::new(is_sentinel);
+    loader.findings = Some(Findings::default());
+    let read = loader.text(text, &Origin::File(Arc::from(path)));
+    let Findings {
+        parameters,
+        mut faults,
+    } = loader.findings.take().unwrap_or_default();
+    faults.extend(read.err().into_iter().chain(loader.check_whole().err()));
+    Inspected {
+        loaded: loader.finish(Source::Nowhere),
+        parameters,
+        faults,
+        is_toml: toml_file::is_toml(text),
+    }
+}
+
+/// The lines that an inspection has met.
+#[derive(Default)]
+struct Findings {
+    parameters: Vec<Directive>,
+    faults: Vec<Fatal>,
 }
 
 #[derive(Default)]
@@ -150,7 +190,8 @@ struct Loader {
     /// The words so far of `save` and of each list that has had a line.
     lists: HashMap<&'static str, Vec<Vec<u8>>>,
     depth: usize,
-    notes: Vec<String>,
+    /// Set in an inspection.
+    findings: Option<Findings>,
 }
 
 impl Loader {
@@ -186,13 +227,22 @@ impl Loader {
         if toml_file::is_toml(text) {
             return toml_file::directives(text, origin)?
                 .into_iter()
-                .try_for_each(|line| self.take(line));
+                .try_for_each(|line| self.take_line(Ok(line)));
         }
         self.redis_text(text, origin)
     }
 
     fn redis_text(&mut self, text: &[u8], origin: &Origin) -> Result<(), Fatal> {
-        redis_file::directives(text, origin.clone()).try_for_each(|line| self.take(line?))
+        redis_file::directives(text, origin.clone()).try_for_each(|line| self.take_line(line))
+    }
+
+    /// Applies a line. An inspection notes a bad line, and goes on.
+    fn take_line(&mut self, line: Result<Directive, Fatal>) -> Result<(), Fatal> {
+        match (line.and_then(|line| self.take(line)), &mut self.findings) {
+            (Err(fault), Some(findings)) => findings.faults.push(fault),
+            (result, _) => result?,
+        }
+        Ok(())
     }
 
     fn take(&mut self, directive: Directive) -> Result<(), Fatal> {
@@ -200,9 +250,12 @@ impl Loader {
             self.deferred.passwords.extend_from_slice(&directive.words);
         }
         if let Some(row) = catalogue::find(&directive.name) {
-            return self
-                .assign(row, &directive)
-                .map_err(|why| directive.refused(why));
+            self.assign(row, &directive)
+                .map_err(|why| directive.refused(why))?;
+            if let Some(findings) = &mut self.findings {
+                findings.parameters.push(directive);
+            }
+            return Ok(());
         }
         let deferred = &mut self.deferred;
         match (directive.name.as_slice(), directive.words.len()) {
@@ -280,6 +333,8 @@ impl Loader {
     /// Relative paths refer to `dir`, if that was set before.
     fn include(&mut self, directive: &Directive) -> Result<(), Fatal> {
         if self.depth == DEEPEST_INCLUDE {
+            // An inspection must end here, too: each further line of the cycle would double its work.
+            self.findings = None;
             return Err(directive.refused("files include each other too deeply"));
         }
         use std::os::unix::ffi::OsStrExt;
@@ -300,31 +355,39 @@ impl Loader {
             vec![path]
         };
         self.depth += 1;
-        for path in paths {
+        let result = paths.into_iter().try_for_each(|path| {
             let text = runtime::host::disk()
                 .read_all(&path)
                 .map_err(|error| Fatal::Unreadable(path.clone(), os_text(&error).into()))?;
-            self.text(&text, &Origin::File(Arc::from(path)))?;
-        }
+            self.text(&text, &Origin::File(Arc::from(path)))
+        });
         self.depth -= 1;
-        Ok(())
+        result
     }
 
-    /// Performs the checks that need the whole configuration.
-    fn finish(mut self, source: Source) -> Result<Loaded, Fatal> {
-        let settings = &mut self.settings;
-        let mut notes = self.notes;
-        let logfile = &settings.general.logfile;
-        if !logfile.is_empty() {
-            let path = settings.general.dir.as_path().join(logfile.as_path());
+    /// Creates the files of the logs, as an error in them could not be logged later.
+    fn open_logs(&self) -> Result<(), Fatal> {
+        let settings = &self.settings;
+        let logs = [
+            ("log file", &settings.general.logfile),
+            ("audit log file", &settings.security.audit_log_file),
+        ];
+        for (kind, name) in logs.into_iter().filter(|(_, name)| !name.is_empty()) {
+            let path = settings.general.dir.as_path().join(name.as_path());
             let opened = std::fs::OpenOptions::new()
                 .append(true)
                 .create(true)
                 .open(path);
             opened.map_err(|error| {
-                Fatal::Whole(format!("Can't open the log file: {}", os_text(&error)).into())
+                Fatal::Whole(format!("Can't open the {kind}: {}", os_text(&error)).into())
             })?;
         }
+        Ok(())
+    }
+
+    /// Performs the checks that need the whole configuration.
+    fn check_whole(&self) -> Result<(), Fatal> {
+        let settings = &self.settings;
         if settings.cluster.enabled && settings.replication.replicaof.is_some() {
             return Err(Fatal::Whole(
                 "replicaof directive not allowed in cluster mode".into(),
@@ -333,6 +396,11 @@ impl Loader {
         if let Some((name, why)) = settings.conflict() {
             return Err(Fatal::Whole(format!("{name}: {why}").into()));
         }
+        Ok(())
+    }
+
+    fn finish(mut self, source: Source) -> Loaded {
+        let (settings, mut notes) = (&mut self.settings, Vec::new());
         if settings.cluster.enabled && settings.general.databases > 1 {
             notes.push(format!(
                 "WARNING: Changing databases number from {} to 1 since we are in cluster mode",
@@ -343,12 +411,12 @@ impl Loader {
         settings.settle();
 
         notes.extend(super::query::ignored(settings));
-        Ok(Loaded {
+        Loaded {
             settings: self.settings,
             source,
             deferred: self.deferred,
             notes,
-        })
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use super::topic::general::RedisVersion;
 use std::collections::HashSet;
 
 /// The names that patterns find on Redis 8.8, and not on Redis 7.2. Here they find them unless the server reports 7.2.
-const SINCE_REDIS_8: [&str; 24] = [
+pub(crate) const SINCE_REDIS_8: [&str; 24] = [
     "aof-load-corrupt-tail-max-size",
     "aof-rewrite-cpulist",
     "array-slice-size",

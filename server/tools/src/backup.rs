@@ -1,11 +1,11 @@
 //! `darter backup`: a dated, verified copy of a running server's data.
 
-use super::for_version::{TargetArguments, convert};
+use super::for_version::{TargetArguments, convert, report_settings};
 use super::lineage::Lineage;
 use super::place::{Place, UploadArguments};
 use super::progress::ProgressLine;
 use super::pruning::remove_older;
-use super::reach::client::{Client, Credentials};
+use super::reach::client::{Client, Credentials, text_of};
 use super::reach::endpoint::{LoginArguments, Reached};
 use super::reach::identity::{ATTEMPTS, Identity, Mode, Role, is_plain_port, others_at, reach};
 use super::reach::location::{Address, Location};
@@ -24,7 +24,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 const DETAILS: &str = "\
-Writes to DIR/DATE-TIME/ a snapshot, or a base file with the log after it, and backup.toml with sizes and checksums.
+Writes to DIR/DATE-TIME/ a snapshot, or a base file with the log after it, and backup.toml with checksums, parameters and users.
 Everything is synced and verified value by value before the folder gets its final name.
 
 Without --files, the data is received as by a replica, from any host. A server that does not support replication is
@@ -115,14 +115,40 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
             gaps.join("\n  ")
         ));
     }
+    if let Some(target) = wanted.target {
+        report_settings(&origin, target);
+    }
     if !origin.is_complete() {
         return Ok(ExitCode::from(3));
+    }
+    if let Err(why) = announce(&wanted) {
+        complain(format_args!(
+            "the server's metrics don't show this backup: {why}"
+        ));
     }
     if let Some(count) = arguments.keep {
         remove_older(&place, folder, &path, &origin, count.get() - 1)
             .map_err(|error| format!("can't delete older backups: {error}"))?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Tells the servers that they have a good backup, for their metrics.
+fn announce(wanted: &BackupOptions) -> Result<(), String> {
+    let tell = |client: &mut Client| {
+        if let Ok(Some(_)) = client.info("server", "darter_version") {
+            text_of(client.ask(&["REPLCONF", "BACKUP", "VERIFIED"])?)?;
+        }
+        Ok(())
+    };
+    let mut client = wanted.endpoint.connect()?.client;
+    if !wanted.whole_cluster {
+        return tell(&mut client);
+    }
+    let mut primaries = Finder::new(&mut client, &wanted.endpoint.credentials)?.primaries()?;
+    primaries
+        .iter_mut()
+        .try_for_each(|primary| tell(&mut primary.client))
 }
 
 /// As [`write()`], but takes another method if the server gives no snapshot.
@@ -322,7 +348,21 @@ fn pour(
     } else {
         settings::read(&mut client)?
     };
+    let (configuration, users) = (
+        settings::read_configuration(&mut client),
+        settings::read_user_lines(&mut client),
+    );
     let mut brought = source(wanted).pour(client, draft, progress)?;
+    // The data is worth keeping without them, and a managed service shows neither.
+    let mut or_none = |what: &str, lines: Result<Vec<String>, String>| {
+        lines.unwrap_or_else(|why| {
+            progress.clear();
+            complain(format_args!("the backup has no {what}, as {why}"));
+            Vec::new()
+        })
+    };
+    brought.origin.configuration = or_none("parameters", configuration);
+    brought.origin.users = or_none("users", users);
     brought.origin.settings = settings;
     Ok(brought)
 }

@@ -1,5 +1,6 @@
 //! `darter check`: reports one line for each file.
 
+use super::check_config::{self, is_config};
 use super::place::{Place, is_unfinished};
 use super::progress::ProgressLine;
 use super::reach::endpoint::LoginArguments;
@@ -16,6 +17,7 @@ use persistence::check::{
 };
 use persistence::disk::{Disk, FilesLock, RealDisk, folder_of};
 use persistence::moment::Moment;
+use persistence::snapshot::conversion::Target;
 use std::cell::RefCell;
 use std::ffi::OsStr;
 use std::fmt::{self, Write};
@@ -34,7 +36,8 @@ Exit status: 0 all files are intact, 1 an error was found, 2 a file can't be rea
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
 pub(super) struct Arguments {
-    /// A snapshot, an append-only file, a manifest with the files that it lists, a folder of these, or a backup; also s3://BUCKET/PREFIX
+    /// A snapshot, an append-only file, a manifest with the files that it lists, a folder of these, or a backup; also s3://BUCKET/PREFIX.
+    /// A file named *.conf, *.toml or *.acl is checked as a configuration or a list of users
     #[arg(value_name = "FILE", required_unless_present = "from")]
     paths: Vec<PathBuf>,
     /// Truncates an append-only file after its last complete command. Asks before, and refuses a file that a server uses
@@ -46,6 +49,9 @@ pub(super) struct Arguments {
     /// Lists the types, commands and settings of this running Redis or Valkey that Darter lacks: HOST, HOST:PORT, a socket, or a URL
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["paths", "fix"])]
     from: Option<Location>,
+    /// Also reports the lines of a configuration that this server would refuse, such as redis-7.2 or valkey-9.1
+    #[arg(long, value_name = "SERVER", conflicts_with_all = ["fix", "from", "truncate_to_timestamp"])]
+    for_version: Option<Target>,
     #[command(flatten)]
     login: LoginArguments,
 }
@@ -64,6 +70,7 @@ pub(super) fn run(
         fix,
         truncate_to_timestamp,
         from,
+        for_version,
         login,
     }: &Arguments,
 ) -> ExitCode {
@@ -73,6 +80,11 @@ pub(super) fn run(
     let outcomes = paths.iter().map(|path| match truncate_to_timestamp {
         _ if s3::is_url(path) && (*fix || truncate_to_timestamp.is_some()) => {
             complain("files in a bucket can't be changed");
+            Outcome::Unreadable
+        }
+        None if is_config(path) && !s3::is_url(path) => check_config::run(path, *for_version),
+        _ if for_version.is_some() => {
+            complain(format_args!("{}: --for-version checks a configuration. For data, use darter backup --for-version", path.display()));
             Outcome::Unreadable
         }
         // A check needs the size of a file, and opens it more than once.

@@ -7,7 +7,7 @@ use super::reach::endpoint::LoginArguments;
 use super::reach::identity::{Identity, Mode, Role, is_plain_port, others_at};
 use super::reach::location::Location;
 use super::reach::nodes::Coverage;
-use super::reach::reply;
+use super::reach::{reply, sentinel};
 use super::{check_json, complain, index_info, say};
 use acl::users::{NewChannels, Users};
 use config::parameter::Effect;
@@ -76,11 +76,31 @@ pub(super) fn run(location: &Location, login: &LoginArguments) -> ExitCode {
         }
         findings.notes.iter().for_each(|line| report("", line));
     }
+    report_sentinels(&mut client);
     ExitCode::from(if is_lacking {
         1
     } else {
         2 * u8::from(is_incomplete)
     })
+}
+
+/// Prints the steps of a move if Sentinels monitor the server. They would undo a FAILOVER, and the writes after it would be lost.
+fn report_sentinels(client: &mut Client) {
+    let group = match sentinel::await_hello(client) {
+        Ok(None) => return,
+        Ok(Some(hello)) => hello.group,
+        Err(why) => {
+            return say(format_args!(
+                "Sentinels: not known, as {why}. If there are any, follow \"A group with Sentinels\" in docs/migrating.md"
+            ));
+        }
+    };
+    say(format_args!(
+        "Sentinels: they monitor this server in the group {group}, and would undo a FAILOVER. Move in this order:\n  \
+         1. Replace each Sentinel by darter --sentinel, one at a time\n  \
+         2. Start Darter as a replica with replica-priority 0, which no Sentinel promotes, and try it\n  \
+         3. Give it the lowest replica-priority above 0, and send SENTINEL FAILOVER {group} to a Sentinel"
+    ));
 }
 
 /// Reports if the server may stand for others. Returns false if its address also leads to other servers.

@@ -2,8 +2,12 @@
 
 use super::key_list::KeyList;
 use super::progress::ProgressLine;
+use config::catalogue;
+use config::other_servers::{Objection, Release, objection};
 use data::ordered::OrderedMap;
 use persistence::backup::draft::Draft;
+use persistence::backup::inventory::Origin;
+use persistence::rdb::format::Version;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::conversion::{Conversion, Loss, Target};
 use persistence::snapshot::reader::SnapshotReader;
@@ -32,6 +36,38 @@ impl TargetArguments {
                 .map(|name| modules.iter().any(|module| module == name));
         }
         Some(target)
+    }
+}
+
+pub(super) fn release_of(target: Target) -> Release {
+    match target.redis_format() {
+        Some(Version::V10) => Release::Redis7_0,
+        Some(Version::V11) => Release::Redis7_2,
+        Some(Version::V14) => Release::Redis8_8,
+        _ => Release::Other,
+    }
+}
+
+pub(super) fn objection_text(objection: Objection) -> &'static str {
+    match objection {
+        Objection::Refused(why) => why,
+        Objection::Uncertain => "Redis 7.2 lacks this parameter, and that release may lack it, too",
+    }
+}
+
+/// Prints the recorded parameters that the target's configuration must not have.
+pub(super) fn report_settings(origin: &Origin, target: Target) {
+    for line in &origin.configuration {
+        let (name, value) = line.split_once(' ').unwrap_or_default();
+        let row = catalogue::find(name.as_bytes());
+        if let Some(objection) =
+            row.and_then(|row| objection(row, value.as_bytes(), release_of(target)))
+        {
+            super::say(format_args!(
+                "Leave {name} out of the configuration: {}",
+                objection_text(objection)
+            ));
+        }
     }
 }
 

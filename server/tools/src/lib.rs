@@ -1,14 +1,17 @@
-//! Command-line tools: `darter check`, `backup`, `restore`, `import` and `cluster`. They run in the main thread, and the backup of a cluster
+//! Command-line tools: `darter check`, `backup`, `restore`, `import`, `group` and `cluster`. They run in the main thread, and the backup of a cluster
 //! starts a thread for each primary. They know no cores: they read files, and talk to running servers as clients or replicas.
 //!
 //! Results are printed to standard output, errors and progress to standard error.
 
 mod backup;
 mod check;
+mod check_config;
 mod check_json;
 mod check_server;
 mod cluster;
+mod configuration;
 mod for_version;
+mod group;
 mod import;
 mod index_info;
 mod key_list;
@@ -50,11 +53,14 @@ use std::process::ExitCode;
 enum Tool {
     /// Writes a dated, verified copy of a running server or cluster
     Backup(Box<backup::Arguments>),
-    /// Checks snapshots, append-only files and data folders for damage, or a running server before a move
+    /// Checks snapshots, append-only files and data folders for damage, a configuration for bad lines, or a running server before a move
     Check(check::Arguments),
     /// Moves slots between the primaries of a cluster, while clients continue
     #[command(subcommand)]
     Cluster(cluster::Arguments),
+    /// Compares or changes the parameters, users and passwords of all servers of a group or cluster
+    #[command(subcommand)]
+    Group(group::Arguments),
     /// Copies a running server or cluster into Darter, and follows its changes until the switch. Also takes RDB files
     Import(Box<import::Arguments>),
     /// Creates a data directory from a backup, or writes it to a running server or cluster
@@ -80,6 +86,7 @@ pub fn run(program: &OsStr, arguments: &[OsString], register: fn()) -> Option<Ex
         }
         Ok(Tool::Check(arguments)) => check::run(&arguments),
         Ok(Tool::Cluster(arguments)) => ended(cluster::run(&arguments)),
+        Ok(Tool::Group(arguments)) => group::run(&arguments),
         Ok(Tool::Restore(arguments)) => {
             restore::run(&arguments).unwrap_or_else(|why| ended(Err(why)))
         }
@@ -97,8 +104,8 @@ pub fn run(program: &OsStr, arguments: &[OsString], register: fn()) -> Option<Ex
             };
             match (message.use_stderr(), name) {
                 (false, _) => ExitCode::SUCCESS,
-                // Its status 1 means that a file is damaged.
-                (true, "check") => ExitCode::from(2),
+                // Their status 1 means that a file is damaged, or that servers differ.
+                (true, "check" | "group") => ExitCode::from(2),
                 (true, _) => ExitCode::FAILURE,
             }
         }

@@ -10,7 +10,7 @@ use super::reach::endpoint::LoginArguments;
 use super::reach::location::Location;
 use super::reach::reply::printable;
 use super::replay::add_snapshot;
-use super::settings::{replay_options, snapshot_name};
+use super::settings::{configuration_file, replay_options, snapshot_name};
 use super::upload::{Upload, Uploaded};
 use super::{look_at, say};
 use cluster::slots::SlotSet;
@@ -64,6 +64,8 @@ pub(super) struct Arguments {
     login: LoginArguments,
 }
 
+/// The name of the configuration file in a restored directory.
+const CONFIGURATION: &str = "restored.conf";
 /// Newest version of snapshots that Redis 7.0 loads.
 const NEWEST_OF_REDIS_7_0: u32 = 10;
 
@@ -248,7 +250,14 @@ fn default_target(backup: &Path) -> PathBuf {
     PathBuf::from(format!("restored-{name}"))
 }
 
-fn tell(target: &Path, Restored { options, version }: &Restored) {
+fn tell(
+    target: &Path,
+    Restored {
+        options,
+        version,
+        has_configuration,
+    }: &Restored,
+) {
     if let Some(version) = version.filter(|version| *version > NEWEST_OF_REDIS_7_0) {
         say(format_args!(
             "The snapshot has version {version}: Darter loads it, but Redis 7.0 reads only versions up to {NEWEST_OF_REDIS_7_0}"
@@ -256,6 +265,11 @@ fn tell(target: &Path, Restored { options, version }: &Restored) {
     }
     let path = std::path::absolute(target).unwrap_or_else(|_| target.to_owned());
     let path = path.display();
+    if *has_configuration {
+        say(format_args!(
+            "{path}/{CONFIGURATION} has the server's parameters and users"
+        ));
+    }
     say(format_args!(
         "{path}: the data is there. Start a server on it: darter --dir {path} {options}"
     ));
@@ -267,6 +281,7 @@ struct Restored {
     options: String,
     /// Highest version of its snapshots; None if it has only a log of commands.
     version: Option<u32>,
+    has_configuration: bool,
 }
 
 /// Reason why a backup was not restored.
@@ -407,6 +422,12 @@ fn rebuild(
     }
     let version = snapshot_version(&draft)
         .map_err(|fault| Failed::For(format!("can't read {}: {fault}", target.display())))?;
+    let configuration = configuration_file(&inventory.origin);
+    if let Some(text) = &configuration {
+        let written = draft.write(CONFIGURATION, text.as_bytes());
+        written
+            .map_err(|error| Failed::For(format!("can't write {}: {error}", target.display())))?;
+    }
     // A directory that exists already has been prepared for the server's user.
     let handed_over = match target.metadata() {
         Ok(prepared) => hand_over(draft.folder(), &prepared),
@@ -414,7 +435,11 @@ fn rebuild(
     };
     let finished = handed_over.and_then(|()| draft.finish());
     finished.map_err(|error| Failed::For(format!("can't write {}: {error}", target.display())))?;
-    Ok(Restored { options, version })
+    Ok(Restored {
+        options,
+        version,
+        has_configuration: configuration.is_some(),
+    })
 }
 
 /// Highest version of the snapshots in `draft`, including one at the start of a log.

@@ -1,8 +1,11 @@
-//! The parameters of a server that a backup records for its restore.
+//! The parameters and users of a server that a backup records for its restore.
 
+use super::configuration::{Parameters, read_users};
 use super::reach::client::Client;
 use super::reach::reply::{fixed, printable};
+use config::parameter::{Effect, Marks};
 use config::{Settings, catalogue};
+use data::resp::words::quote_if_needed;
 use persistence::backup::inventory::Origin;
 
 /// A server finds its files by these parameters.
@@ -42,6 +45,48 @@ pub(super) fn read(client: &mut Client) -> Result<Vec<String>, String> {
             .then(|| format!("{name} {}", printable(value)))
     });
     Ok(lines.collect())
+}
+
+/// The lines of [`Origin::configuration`].
+pub(super) fn read_configuration(client: &mut Client) -> Result<Vec<String>, String> {
+    let (parameters, default) = (Parameters::read(client)?, Settings::default());
+    let rows =
+        catalogue::rows().filter(|row| row.effect == Effect::Acts && !row.marks.has(Marks::SECRET));
+    let lines = rows.filter_map(|row| {
+        let value = parameters.value(row);
+        (value != row.show(&default))
+            .then(|| format!("{} {}", row.name, quote_if_needed(&value, b"")))
+    });
+    Ok(lines.collect())
+}
+
+/// The lines of [`Origin::users`].
+pub(super) fn read_user_lines(client: &mut Client) -> Result<Vec<String>, String> {
+    let line = |(name, rules): (Vec<u8>, Vec<Vec<u8>>)| {
+        let words = [b"user".to_vec(), name].into_iter().chain(rules);
+        Vec::from_iter(words.map(|word| quote_if_needed(&word, b""))).join(" ")
+    };
+    Ok(read_users(client)?.into_iter().map(line).collect())
+}
+
+/// A configuration file for a server that replaces the origin. None if the backup has neither parameters nor users.
+pub(super) fn configuration_file(origin: &Origin) -> Option<String> {
+    let mut text = "# The parameters and users of the backup's server. Add masterauth and the other secret parameters.\n\
+        # The lines in comments named that server's own addresses, files and role.\n"
+        .to_owned();
+    for line in origin.configuration.iter().chain(&origin.users) {
+        // An inventory must not bring in other directives, such as `include`.
+        let name = line.split(' ').next().unwrap_or_default();
+        let is_shared =
+            catalogue::find(name.as_bytes()).is_some_and(|row| !row.marks.has(Marks::LOCAL));
+        let mark = if is_shared || name == "user" {
+            ""
+        } else {
+            "# "
+        };
+        text += &format!("{mark}{}\n", printable(line.as_bytes()));
+    }
+    (origin.configuration.len() + origin.users.len() > 0).then_some(text)
 }
 
 /// The options with which a server runs a log as its origin did. Errors: a value is no plain word or number.

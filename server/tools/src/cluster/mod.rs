@@ -1,6 +1,7 @@
 //! `darter cluster`: plans atomic moves of slots, and runs them one after the other. It keeps no state, so it can be repeated after
 //! an interruption at any point.
 
+mod agreement;
 mod plan;
 mod room;
 
@@ -58,6 +59,9 @@ pub(super) struct Options {
     /// Also moves slots to a node that evicts keys for them
     #[arg(long)]
     risk_evictions: bool,
+    /// Also moves slots to a node that differs from their owner in users, or in parameters that must agree
+    #[arg(long)]
+    ignore_differences: bool,
     #[command(flatten)]
     login: LoginArguments,
 }
@@ -130,6 +134,9 @@ impl Run<'_> {
         let mut primaries = self.finder.primaries()?;
         let moves = self.plan(&mut primaries)?;
         let total = self.moved + moves.iter().map(|it| it.slots.len()).sum::<usize>();
+        if !self.options.ignore_differences {
+            agreement::check(&mut primaries, &moves)?;
+        }
         let guards_keys = !self.options.risk_evictions && !self.options.dry_run;
         if guards_keys {
             room::check(&mut primaries, &moves)?;

@@ -135,6 +135,8 @@ pub(crate) struct Client {
     awaited_replies: usize,
     last_sent: Instant,
     is_cut: bool,
+    /// True once the server has sent a reply, and so has shown that it speaks RESP in this way.
+    has_replied: bool,
 }
 
 impl Client {
@@ -192,6 +194,7 @@ impl Client {
             awaited_replies: 0,
             last_sent: Instant::now(),
             is_cut: false,
+            has_replied: false,
         })
     }
 
@@ -277,7 +280,17 @@ impl Client {
         encode(words, &mut command);
         self.send_encoded(&command, 1)
             .and_then(|()| self.reply())
-            .map_err(lost)
+            .map_err(|error| {
+                let may_need_tls = self.credentials.tls.is_none()
+                    && !self.has_replied
+                    && matches!(self.address, Address::Tcp(..));
+                let hint = if may_need_tls {
+                    ". If this port has TLS, add --tls"
+                } else {
+                    ""
+                };
+                lost(error) + hint
+            })
     }
 
     /// Sends several commands at once, and reads their replies.
@@ -325,6 +338,7 @@ impl Client {
     /// Reads the next reply or message. After a timeout it goes on with the same one.
     pub(crate) fn reply(&mut self) -> io::Result<Value> {
         let reply = self.peer.reply().inspect_err(|_| self.is_cut = true)?;
+        self.has_replied = true;
         self.awaited_replies = self.awaited_replies.saturating_sub(1);
         Ok(reply)
     }

@@ -8,11 +8,12 @@ pub(crate) mod identity;
 pub(crate) mod layout;
 pub(crate) mod location;
 pub(crate) mod locator;
+pub(crate) mod members;
 pub(crate) mod nodes;
 pub(crate) mod primaries;
 pub(crate) mod reply;
 pub(crate) mod secrets;
-mod sentinel;
+pub(crate) mod sentinel;
 pub(crate) mod tls;
 
 /// The result of a question that a server may refuse, as it lacks the command or this user may not run it.

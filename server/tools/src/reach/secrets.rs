@@ -36,6 +36,13 @@ fn secrets_in(word: &str) -> Vec<Secret> {
             replacement: "?***",
         });
     }
+    // A rule of ACL SETUSER that adds or removes a password.
+    if word.starts_with(['>', '<']) && word.len() > 1 {
+        secrets.push(Secret {
+            text: word.to_owned(),
+            replacement: "***",
+        });
+    }
     // The form of StackExchange.Redis.
     if let Some(start) = word
         .to_ascii_lowercase()

@@ -1,7 +1,7 @@
-//! Asks Sentinels for the address of their primary.
+//! Asks Sentinels for the addresses of their primary and of the rest of a group, and finds the Sentinels of a server.
 
-use super::client::{Client, Credentials, Password, PasswordSource};
-use super::identity::Mode;
+use super::client::{Client, Credentials, Password, PasswordSource, lost};
+use super::identity::{Mode, SILENCE};
 use super::location::{Address, Location};
 use super::reply::{bytes, elements, fixed, number, printable, word};
 use data::resp::value::Value;
@@ -9,13 +9,15 @@ use std::time::Duration;
 
 /// Time after which the next Sentinel is asked.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// The channel on which each Sentinel announces itself to its servers, every two seconds.
+const HELLO_CHANNEL: &str = "__sentinel__:hello";
 const OWN_PASSWORD: PasswordSource = PasswordSource {
     flag: None,
     variable: "DARTER_SENTINEL_PASSWORD",
 };
 
 /// Logs in with the Sentinels' own password if there is one, or else without any, or else as at the servers.
-fn connect(address: &Address, of_servers: &Credentials) -> Result<Client, String> {
+pub(super) fn connect(address: &Address, of_servers: &Credentials) -> Result<Client, String> {
     let own = Credentials {
         user: None,
         password: OWN_PASSWORD.read_variable().map(Password::Fixed),
@@ -44,10 +46,76 @@ pub(super) fn answers_at(address: &Address, of_servers: &Credentials) -> bool {
     connect(address, of_servers).is_ok()
 }
 
+/// The addresses that `SENTINEL REPLICAS` or `SENTINEL SENTINELS` lists for a group.
+pub(super) fn listed(
+    sentinel: &mut Client,
+    kind: &str,
+    group: &str,
+) -> Result<Vec<Address>, String> {
+    let address = |entry| {
+        let fields = elements(entry)?;
+        let address =
+            word(&fields, "ip").and_then(|host| address_of(&host, number(&fields, "port")?));
+        address.ok_or_else(|| format!("SENTINEL {kind} gives no address"))
+    };
+    sentinel
+        .list(&["SENTINEL", kind, group])?
+        .into_iter()
+        .map(address)
+        .collect()
+}
+
+/// A Sentinel that monitors a server.
+pub(crate) struct Hello {
+    pub(crate) sentinel: Address,
+    pub(crate) group: String,
+}
+
+/// Waits for the next announcement of a Sentinel on a server. None if no Sentinel has subscribed there.
+pub(crate) fn await_hello(server: &mut Client) -> Result<Option<Hello>, String> {
+    if number(
+        &server.list(&["PUBSUB", "NUMSUB", HELLO_CHANNEL])?,
+        HELLO_CHANNEL,
+    ) == Some(0)
+    {
+        return Ok(None);
+    }
+    let unheard = |why| {
+        format!(
+            "Sentinels have subscribed on {}, but can't be heard: {why}",
+            server.address()
+        )
+    };
+    let mut listener = server.another()?;
+    listener.set_timeout(SILENCE).map_err(lost)?;
+    listener
+        .list(&["SUBSCRIBE", HELLO_CHANNEL])
+        .map_err(unheard)?;
+    let [_, _, message] = fixed(listener.reply().map_err(lost).map_err(unheard)?)?;
+    let message = printable(&bytes(message)?);
+    let hello = match Vec::from_iter(message.split(','))[..] {
+        [host, port, _id, _epoch, group, ..] => {
+            let sentinel = port
+                .parse()
+                .ok()
+                .and_then(|port| address_of(host.as_bytes(), port));
+            sentinel.map(|sentinel| Hello {
+                sentinel,
+                group: group.to_owned(),
+            })
+        }
+        _ => None,
+    };
+    hello
+        .map(Some)
+        .ok_or_else(|| unheard("their message has an unknown form".to_owned()))
+}
+
 /// The primary as one Sentinel knows it.
 pub(super) struct Opinion {
     /// A higher one is newer.
     epoch: i64,
+    pub(super) group: String,
     pub(super) failover: Failover,
     pub(super) primary: Address,
 }
@@ -66,7 +134,7 @@ fn address_of(host: &[u8], port: i64) -> Option<Address> {
 }
 
 /// The primary that a Sentinel gives to clients. Its description of the group has the old one until all replicas are reconfigured.
-fn primary_for_clients(sentinel: &mut Client, group: &[u8]) -> Result<Address, String> {
+pub(super) fn primary_for_clients(sentinel: &mut Client, group: &[u8]) -> Result<Address, String> {
     let question: [&[u8]; 3] = [b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", group];
     let [host, port] = fixed(sentinel.ask(&question)?)?;
     let (host, port) = (bytes(host)?, printable(&bytes(port)?));
@@ -99,6 +167,7 @@ fn ask(
     let described = || address_of(&word(fields, "ip")?, number(fields, "port")?);
     let mut opinion = Opinion {
         epoch: number(fields, "config-epoch").unwrap_or(0),
+        group: name_of(fields),
         failover: Failover::None,
         primary: described().ok_or_else(|| format!("{sentinel} names no primary"))?,
     };
