@@ -320,7 +320,7 @@ impl World {
     }
 
     /// A server of a pair or a chain restarts in the role in which it was last seen, which a switch may have outdated.
-    /// And a FAILOVER that is aborted over a broken link can leave two primaries.
+    /// Two servers may then follow each other. And a FAILOVER that is aborted over a broken link can leave two primaries.
     fn mend_roles(&mut self) -> Result<(), Violation> {
         let shared = self.shared.clone();
         let needs_care = |trouble: Trouble| trouble.is_restart() || trouble == Trouble::Links;
@@ -341,8 +341,21 @@ impl World {
         }
         self.pass(Duration::from_secs(5))?;
         let history = shared.history.borrow();
-        let latest = history.observations.iter().filter_map(|seen| seen.last());
-        if latest.filter(|seen| seen.primary.is_none()).count() != 1 {
+        let latest = |server: usize| history.observations[server].last();
+        let servers = 0..shared.plan.servers.len();
+        let followed = |server: usize| {
+            let host = latest(server)?.primary.as_ref()?;
+            servers.clone().find(|other| shared.host(*other) == *host)
+        };
+        let is_in_cycle = |server: usize| {
+            let mut above = std::iter::successors(Some(server), |server| followed(*server));
+            above.nth(servers.len()).is_some()
+        };
+        let primaries = servers
+            .clone()
+            .filter_map(latest)
+            .filter(|seen| seen.primary.is_none());
+        if primaries.count() != 1 || servers.clone().any(is_in_cycle) {
             let primary = history.primary_of(0).unwrap_or(0);
             drop(history);
             // The operator does not know which server has the newest data, so this is no planned change.
