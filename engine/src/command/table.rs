@@ -6,6 +6,7 @@
 use std::convert::Infallible;
 use std::ops::Range;
 use std::ptr;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
 use hashbrown::HashTable;
@@ -134,6 +135,8 @@ pub struct CommandTable {
     guesses: Box<[Option<CommandId>; GUESSES]>,
     /// Rows by the number of their [`Known`].
     known: Vec<Option<CommandId>>,
+    /// The reply of COMMAND in RESP2 and in RESP3, once a client has asked for it. Clients of a cluster do on each connection.
+    pub(crate) descriptions: [OnceLock<Box<[u8]>>; 2],
 }
 
 /// Invariant: it is null, or comes from a `&'static CommandTable`.
@@ -217,6 +220,7 @@ impl CommandTable {
             by_name: HashTable::new(),
             guesses: Box::new([None; GUESSES]),
             known: Vec::new(),
+            descriptions: Default::default(),
         };
         for command in merge_containers(commands) {
             table.in_any_mode.push(command);

@@ -173,10 +173,17 @@ const LIST: Command = row(
 );
 
 fn all(_: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    reply.array(table().top_level().count());
-    table()
-        .top_level()
-        .for_each(|id| describe::describe(id, reply));
+    let protocol = reply.protocol();
+    let describe_all = || {
+        let mut bytes = Vec::new();
+        let mut writer = ReplyWriter::new(&mut bytes, protocol);
+        writer.array(table().top_level().count());
+        for id in table().top_level() {
+            describe::describe(id, &mut writer);
+        }
+        bytes.into_boxed_slice()
+    };
+    reply.raw(table().descriptions[protocol as usize].get_or_init(describe_all));
     Ok(())
 }
 
