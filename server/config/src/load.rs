@@ -369,18 +369,20 @@ impl Loader {
     fn open_logs(&self) -> Result<(), Fatal> {
         let settings = &self.settings;
         let logs = [
-            ("log file", &settings.general.logfile),
-            ("audit log file", &settings.security.audit_log_file),
+            ("Can't open the log file", &settings.general.logfile),
+            (
+                "Can't open audit-log-file",
+                &settings.security.audit_log_file,
+            ),
         ];
-        for (kind, name) in logs.into_iter().filter(|(_, name)| !name.is_empty()) {
+        for (failure, name) in logs.into_iter().filter(|(_, name)| !name.is_empty()) {
             let path = settings.general.dir.as_path().join(name.as_path());
             let opened = std::fs::OpenOptions::new()
                 .append(true)
                 .create(true)
                 .open(path);
-            opened.map_err(|error| {
-                Fatal::Whole(format!("Can't open the {kind}: {}", os_text(&error)).into())
-            })?;
+            opened
+                .map_err(|error| Fatal::Whole(format!("{failure}: {}", os_text(&error)).into()))?;
         }
         Ok(())
     }
