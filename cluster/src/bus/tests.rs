@@ -92,6 +92,7 @@ fn extensions() -> impl Strategy<Value = Extensions> {
             has_libraries: moves.all.is_empty(),
         }),
         note: None,
+        fingerprints: name.as_deref().map(Into::into),
         data: moves.as_ref().map(|moves| {
             let text = format!(
                 "service=yielding,fitness=ahead,has_data=1,offset={}",

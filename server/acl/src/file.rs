@@ -30,11 +30,11 @@ pub fn load(path: &Path, password: Option<&[u8]>, channels: NewChannels) -> Resu
     )
 }
 
-/// A message for each line that keeps a file from loading.
-pub fn faults(path: &Path, channels: NewChannels) -> Vec<String> {
+/// A message for each line that keeps a file from loading. Names of commands are checked if the caller `knows_commands`.
+pub fn faults(path: &Path, knows_commands: bool) -> Vec<String> {
     let name = path.display().to_string();
     let faults = match read(path) {
-        Ok(text) => parse_lines(&text, &name, None, channels).1,
+        Ok(text) => parse_lines(&text, &name, None, NewChannels::None, knows_commands).1,
         Err(why) => vec![why],
     };
     faults
@@ -72,7 +72,7 @@ fn parse(
     password: Option<&[u8]>,
     channels: NewChannels,
 ) -> Result<Users, String> {
-    match parse_lines(text, name, password, channels) {
+    match parse_lines(text, name, password, channels, true) {
         (users, errors) if errors.is_empty() => Ok(users),
         (_, errors) => Err(errors.concat() + UNCHANGED),
     }
@@ -84,6 +84,7 @@ fn parse_lines(
     name: &str,
     password: Option<&[u8]>,
     channels: NewChannels,
+    knows_commands: bool,
 ) -> (Users, Vec<String>) {
     let mut users = Users::new(password);
     let mut seen = HashSet::new();
@@ -93,7 +94,7 @@ fn parse_lines(
         if line.is_empty() || line.starts_with(b"#") {
             continue;
         }
-        match user(line, channels) {
+        match user(line, channels, knows_commands) {
             Ok(user) if seen.insert(user.name().to_vec()) => users.put(user),
             Ok(user) => errors.push(format!(
                 "WARNING: Duplicate user '{}' found on line {number}. ",
@@ -142,7 +143,7 @@ impl Fault {
     }
 }
 
-fn user(line: &[u8], channels: NewChannels) -> Result<User, Fault> {
+fn user(line: &[u8], channels: NewChannels, knows_commands: bool) -> Result<User, Fault> {
     let mut words = line
         .split(|byte| *byte == b' ')
         .map(<[u8]>::trim_ascii)
@@ -166,7 +167,9 @@ fn user(line: &[u8], channels: NewChannels) -> Result<User, Fault> {
     let mut user = User::new(name, 0, channels);
     let mut faults = Vec::new();
     for rule in rules {
-        if let Err(why) = user.apply(&rule, channels) {
+        if let Err(why) = user.apply(&rule, channels)
+            && (knows_commands || why != RuleError::Unknown)
+        {
             faults.push((rule, why));
         }
     }

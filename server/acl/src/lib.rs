@@ -27,6 +27,7 @@ pub mod file;
 mod key_pattern;
 pub mod key_scope;
 pub mod log;
+pub mod other_servers;
 pub mod password;
 pub mod published;
 pub mod rule;

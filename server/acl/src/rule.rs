@@ -90,6 +90,14 @@ pub fn rules(words: &[&[u8]]) -> Result<Vec<Vec<u8>>, Unmatched> {
     }
 }
 
+/// A wrong rule as a report may show it. Any other word than one about commands may be a mistyped password.
+pub fn without_secret(rule: &[u8]) -> &[u8] {
+    match rule {
+        [b'+' | b'-', ..] => rule,
+        _ => b"(redacted)",
+    }
+}
+
 /// True if the word contains blanks or zero bytes, and so can't be written as one word.
 pub(super) fn has_blanks(word: &[u8]) -> bool {
     word.iter()

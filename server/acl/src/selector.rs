@@ -270,6 +270,20 @@ impl Selector {
         self.commands.words().collect::<Vec<_>>().join(&b' ')
     }
 
+    /// As [`Selector::rules`], with neighbors of one kind sorted. Only the order of a `+` and a `-` has an effect.
+    pub(super) fn sorted_rules(&self) -> Vec<u8> {
+        let rules = self.rules();
+        let mut words = Vec::from_iter(rules.split(|byte| *byte == b' '));
+        let kind = |word: &[u8]| {
+            word.first()
+                .map(|&sign| if sign == b'%' { b'~' } else { sign })
+        };
+        for neighbors in words.chunk_by_mut(|one, other| kind(one) == kind(other)) {
+            neighbors.sort_unstable();
+        }
+        words.join(&b' ')
+    }
+
     /// Rules that turn an empty selector into this one.
     pub(super) fn rules(&self) -> Vec<u8> {
         let reset = match self.channels {

@@ -3,7 +3,7 @@
 use engine::command::error::printed;
 
 use super::file;
-use super::rule::{RuleError, has_blanks, rules};
+use super::rule::{RuleError, has_blanks, rules, without_secret};
 use super::user::User;
 use super::users::{NewChannels, SetError, Users};
 use config::Settings;
@@ -21,12 +21,21 @@ const HARMLESS_RULES: [&[u8]; 4] = [b"+ping", b"+auth", b"+hello", b"+quit"];
 /// # Errors
 /// The first error.
 pub fn check(lines: &[Directive]) -> Result<(), Fatal> {
-    (0..lines.len()).try_for_each(|index| check_line(&lines[index], &lines[..index], false))
+    (0..lines.len())
+        .try_for_each(|index| check_line(&lines[index], &lines[..index], false, |rule| rule))
 }
 
 /// All errors of `user` lines that stop a start. Names of commands are checked if the caller `knows_commands`.
 pub fn faults(settings: &Settings, lines: &[Directive], knows_commands: bool) -> Vec<Fatal> {
-    let fault = |index: usize| check_line(&lines[index], &lines[..index], knows_commands).err();
+    let fault = |index: usize| {
+        check_line(
+            &lines[index],
+            &lines[..index],
+            knows_commands,
+            without_secret,
+        )
+        .err()
+    };
     let beside_file = lines
         .first()
         .filter(|_| !settings.security.aclfile.is_empty());
@@ -35,7 +44,12 @@ pub fn faults(settings: &Settings, lines: &[Directive], knows_commands: bool) ->
     (0..lines.len()).filter_map(fault).chain(conflict).collect()
 }
 
-fn check_line(line: &Directive, earlier: &[Directive], knows_commands: bool) -> Result<(), Fatal> {
+fn check_line(
+    line: &Directive,
+    earlier: &[Directive],
+    knows_commands: bool,
+    shown: fn(&[u8]) -> &[u8],
+) -> Result<(), Fatal> {
     let refused = |word: &[u8], why: &str| {
         line.refused(format!(
             "Error in user declaration '{}': {why}",
@@ -58,7 +72,7 @@ fn check_line(line: &Directive, earlier: &[Directive], knows_commands: bool) -> 
     let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
     let rules = rules(&words).map_err(|first| {
         refused(
-            words[first.0],
+            shown(words[first.0]),
             "Unmatched parenthesis in selector definition",
         )
     })?;
@@ -66,7 +80,7 @@ fn check_line(line: &Directive, earlier: &[Directive], knows_commands: bool) -> 
     for rule in rules {
         match user.apply(&rule, NewChannels::None) {
             Err(RuleError::Unknown) if !knows_commands => {}
-            result => result.map_err(|why| refused(&rule, &why.to_string()))?,
+            result => result.map_err(|why| refused(shown(&rule), &why.to_string()))?,
         }
     }
     Ok(())

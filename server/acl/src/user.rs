@@ -230,6 +230,21 @@ impl User {
         rules
     }
 
+    /// As [`User::rules`], but the same for users that differ only in an order or a repetition that has no effect.
+    pub fn sorted_rules(&self) -> Vec<Vec<u8>> {
+        let hashes = self.passwords.hashes().iter();
+        let hashes = OrderedSet::from_iter(hashes.map(|hash| format!("#{hash}").into_bytes()));
+        let others = self.others.iter();
+        let others = OrderedSet::from_iter(
+            others.map(|selector| [&b"("[..], &selector.sorted_rules(), b")"].concat()),
+        );
+        let start = self
+            .flags()
+            .map(Vec::from)
+            .chain([self.root.sorted_rules()]);
+        start.chain(others).chain(hashes).collect()
+    }
+
     /// Line of the `aclfile`: `user name rule ..`.
     pub fn line(&self) -> Vec<u8> {
         let mut words = vec![b"user".to_vec(), self.name.to_vec()];

@@ -21,6 +21,7 @@ pub mod commands;
 pub mod directive;
 #[cfg(test)]
 mod effects;
+pub mod elsewhere;
 #[cfg(test)]
 mod example;
 pub mod help;

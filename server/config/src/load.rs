@@ -3,7 +3,7 @@
 
 use super::command_line::Sources;
 use super::directive::{Directive, Fatal, Origin};
-
+use super::elsewhere::{Elsewhere, Layer};
 use super::parameter::{Marks, Parameter};
 use super::settings::Settings;
 use super::topic::general::os_text;
@@ -126,8 +126,10 @@ pub fn load(sources: &Sources, stdin: &mut dyn Read) -> Result<Loaded, Fatal> {
         } else {
             Source::Redis(absolute)
         };
+        loader.layer = Layer::File;
         loader.text(&text, &Origin::File(Arc::from(path.as_path())))?;
     }
+    loader.layer = Layer::Arguments;
     if sources.stdin {
         let mut text = Vec::new();
         stdin
@@ -141,6 +143,10 @@ pub fn load(sources: &Sources, stdin: &mut dyn Read) -> Result<Loaded, Fatal> {
     loader.redis_text(&sources.flags, &Origin::Flags)?;
     loader.open_logs()?;
     loader.check_whole()?;
+    // Without a file nothing can be saved.
+    if source != Source::Nowhere {
+        loader.settings.elsewhere = Arc::new(std::mem::take(&mut loader.elsewhere));
+    }
     Ok(loader.finish(source))
 }
 
@@ -167,6 +173,16 @@ pub fn inspect(path: &Path, text: &[u8], is_sentinel: bool) -> Inspected {
         mut faults,
     } = loader.findings.take().unwrap_or_default();
     faults.extend(read.err().into_iter().chain(loader.check_whole().err()));
+    let conflict = loader.settings.conflict_with_tier();
+    faults.extend(conflict.map(|(_, why)| Fatal::Whole(why.into())));
+    let lacks_folder = |path: &Path| {
+        path.parent()
+            .is_some_and(|folder| !folder.as_os_str().is_empty() && !folder.is_dir())
+    };
+    let logs = loader.logs().filter(|(_, path)| lacks_folder(path));
+    faults.extend(logs.map(|(failure, _)| {
+        Fatal::Whole(format!("{failure}: its directory does not exist").into())
+    }));
     Inspected {
         loaded: loader.finish(Source::Nowhere),
         parameters,
@@ -190,6 +206,8 @@ struct Loader {
     /// The words so far of `save` and of each list that has had a line.
     lists: HashMap<&'static str, Vec<Vec<u8>>>,
     depth: usize,
+    layer: Layer,
+    elsewhere: Elsewhere,
     /// Set in an inspection.
     findings: Option<Findings>,
 }
@@ -246,12 +264,17 @@ impl Loader {
     }
 
     fn take(&mut self, directive: Directive) -> Result<(), Fatal> {
+        let layer = match self.layer {
+            Layer::File if self.depth > 0 => Layer::Included,
+            layer => layer,
+        };
         if directive.name.eq_ignore_ascii_case(b"requirepass") {
             self.deferred.passwords.extend_from_slice(&directive.words);
         }
         if let Some(row) = catalogue::find(&directive.name) {
             self.assign(row, &directive)
                 .map_err(|why| directive.refused(why))?;
+            self.elsewhere.note_parameter(row.name, layer);
             if let Some(findings) = &mut self.findings {
                 findings.parameters.push(directive);
             }
@@ -262,7 +285,10 @@ impl Loader {
             (name, 1) if FORGOTTEN.contains(&name) => {}
             (b"include", 1) => self.include(&directive)?,
             (b"rename-command", 2) => deferred.renamed_commands.push(directive),
-            (b"user", 1..) => deferred.users.push(directive),
+            (b"user", 1..) => {
+                self.elsewhere.note_user(&directive.words[0], layer);
+                deferred.users.push(directive);
+            }
             (b"loadmodule", words @ 1..)
                 if engine::session::built_in::has_file(&directive.words[0]) =>
             {
@@ -365,18 +391,20 @@ impl Loader {
         result
     }
 
+    /// The path of each log that has a file, with the beginning of the message for an error in it.
+    fn logs(&self) -> impl Iterator<Item = (&'static str, PathBuf)> {
+        let (general, security) = (&self.settings.general, &self.settings.security);
+        let logs = [
+            ("Can't open the log file", &general.logfile),
+            ("Can't open audit-log-file", &security.audit_log_file),
+        ];
+        let logs = logs.into_iter().filter(|(_, name)| !name.is_empty());
+        logs.map(|(failure, name)| (failure, general.dir.as_path().join(name.as_path())))
+    }
+
     /// Creates the files of the logs, as an error in them could not be logged later.
     fn open_logs(&self) -> Result<(), Fatal> {
-        let settings = &self.settings;
-        let logs = [
-            ("Can't open the log file", &settings.general.logfile),
-            (
-                "Can't open audit-log-file",
-                &settings.security.audit_log_file,
-            ),
-        ];
-        for (failure, name) in logs.into_iter().filter(|(_, name)| !name.is_empty()) {
-            let path = settings.general.dir.as_path().join(name.as_path());
+        for (failure, path) in self.logs() {
             let opened = std::fs::OpenOptions::new()
                 .append(true)
                 .create(true)
@@ -426,6 +454,13 @@ fn assign_words(row: &Parameter, settings: &mut Settings, words: &[Vec<u8>]) -> 
     row.assign(settings, &Vec::from_iter(words.iter().map(Vec::as_slice)))
 }
 
+/// The part of a bad line that may be a name. A password may follow it without a blank.
+pub fn name_at_start(line: &[u8]) -> &[u8] {
+    let mut parts = line
+        .split(|byte| byte.is_ascii() && !byte.is_ascii_alphanumeric() && !b"_-.".contains(byte));
+    parts.next().unwrap_or_default()
+}
+
 fn unknown(name: &[u8]) -> Reason {
     let bad = "Bad directive or wrong number of arguments";
     let known = [
@@ -436,7 +471,7 @@ fn unknown(name: &[u8]) -> Reason {
         b"sentinel",
     ]
     .contains(&name);
-    let name = name.split(|byte| *byte == b'=').next().unwrap_or_default();
+    let name = name_at_start(name);
     match migration::new_name(name).or_else(|| catalogue::nearest(name)) {
         Some(near) if !known => format!(
             "{bad}: '{}', did you mean '{near}'?",

@@ -1,6 +1,7 @@
 //! Tells which settings a Redis or Valkey would refuse, for the way back from Darter.
 
-use super::parameter::{Marks, Parameter};
+use super::catalogue;
+use super::parameter::Marks;
 use super::query::SINCE_REDIS_8;
 
 /// The parameters that came with Redis 7.2.
@@ -30,13 +31,43 @@ pub enum Release {
 pub enum Objection {
     /// It refuses the setting, for this reason.
     Refused(&'static str),
-    /// Only some releases after Redis 7.2 have the parameter.
+    /// Only some releases after Redis 7.2 accept it.
     Uncertain,
 }
 
-/// None if the release accepts this parameter with this value.
-pub fn objection(row: &Parameter, value: &[u8], release: Release) -> Option<Objection> {
+/// None if the release has what came with this version of Redis or Valkey, such as `7.4.0`.
+pub fn objection_to_version(since: &str, release: Release) -> Option<Objection> {
+    let mut numbers = since
+        .split('.')
+        .map(|number| number.parse().unwrap_or(0_u8));
+    match ((numbers.next(), numbers.next()), release) {
+        ((Some(..7), _) | (Some(7), Some(..2)), _) => None,
+        ((Some(7), Some(2)), Release::Redis7_2 | Release::Redis8_8 | Release::Other) => None,
+        (_, Release::Redis7_0 | Release::Redis7_2) => {
+            Some(Objection::Refused("that release lacks it"))
+        }
+        (_, Release::Redis8_8 | Release::Other) => Some(Objection::Uncertain),
+    }
+}
+
+/// None if the release accepts a parameter with this name and value.
+pub fn objection(name: &[u8], value: &[u8], release: Release) -> Option<Objection> {
+    let row = catalogue::find(name)?;
     let too_new = Objection::Refused("that release lacks this parameter");
+    if !row
+        .names()
+        .any(|known| known.as_bytes().eq_ignore_ascii_case(name))
+    {
+        return objection_to_version("8.0.0", release);
+    }
+    let is_of_redis_8 = match row.name {
+        "maxmemory-policy" => value.to_ascii_lowercase().ends_with(b"-lrm"),
+        "notify-keyspace-events" => value.iter().any(|letter| b"oca".contains(letter)),
+        _ => false,
+    };
+    if is_of_redis_8 && release != Release::Redis8_8 {
+        return objection_to_version("8.0.0", release);
+    }
     if row.marks.has(Marks::DARTER) {
         return Some(Objection::Refused("only Darter has this parameter"));
     }

@@ -48,10 +48,16 @@ pub struct Extras {
 
 impl Extras {
     /// The rules of the file's `user` lines; None if these stay unchanged.
-    pub(crate) fn user_lines(&self, settings: &Settings) -> Option<&[Vec<u8>]> {
-        let users = self.users.as_deref()?;
-        let has_own_file = !settings.security.aclfile.is_empty();
-        Some(if has_own_file { &[] } else { users })
+    pub(crate) fn user_lines(&self, settings: &Settings) -> Option<Vec<Vec<u8>>> {
+        let mut users = self.users.clone()?;
+        users.retain(|rules| {
+            let words = words::split(rules).unwrap_or_default();
+            let is_elsewhere = words
+                .first()
+                .is_some_and(|name| settings.elsewhere.declares_user(name));
+            settings.security.aclfile.is_empty() && !is_elsewhere
+        });
+        Some(users)
     }
 }
 
@@ -106,7 +112,15 @@ pub fn rewrite(settings: &Settings, source: &Source, extras: &Extras) -> Result<
             .into_bytes(),
         Source::Redis(_) | Source::Nowhere => text(&old, settings, extras),
     };
-    Ok(replace(path, &text)?)
+    replace(path, &text)?;
+    let overriding = Vec::from_iter(settings.elsewhere.overriding());
+    if !overriding.is_empty() {
+        tracing::info!(
+            "At the next start, flags or included files override the saved values of: {}",
+            overriding.join(", ")
+        );
+    }
+    Ok(())
 }
 
 /// Writes only `replicaof` to the configuration file. All other lines stay as they are, as an operator may have edited them for
@@ -189,7 +203,8 @@ fn put_parameters(
     for row in rows {
         let mut lines = row.lines(settings, &default);
         for line in &mut lines {
-            line.needed |= extras.everything && !row.marks.has(Marks::OWN);
+            line.needed |= extras.everything && !row.marks.has(Marks::OWN)
+                || settings.elsewhere.is_included(row.name);
         }
         // The list would otherwise add to that of an included file.
         if row.marks.has(Marks::LIST) && page.uses.contains_key(&b"include"[..]) {
@@ -203,8 +218,7 @@ fn put_parameters(
         page.put(row.name, lines);
     }
     if let Some(users) = extras.user_lines(settings) {
-        let line = |rule: &Vec<u8>| ValueLine::needed(rule.clone());
-        page.put("user", users.iter().map(line).collect());
+        page.put("user", users.into_iter().map(ValueLine::needed).collect());
     }
 }
 

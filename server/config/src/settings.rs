@@ -11,12 +11,14 @@ macro_rules! settings {
             $( $(#[doc = $doc])+ pub $slot: $Topic, )*
             /// Values after the file of `DARTER_DEFAULTS` was read, if there is one.
             pub(super) defaults: Option<std::sync::Arc<Settings>>,
+            /// The settings that the start did not take from the configuration file.
+            pub elsewhere: std::sync::Arc<super::elsewhere::Elsewhere>,
         }
 
         // A derived `clone` is `#[inline]`, so each crate that calls it would compile its 25 KB again.
         impl Clone for Settings {
             fn clone(&self) -> Self {
-                Settings { $( $slot: self.$slot.clone(), )* defaults: self.defaults.clone() }
+                Settings { $( $slot: self.$slot.clone(), )* defaults: self.defaults.clone(), elsewhere: self.elsewhere.clone() }
             }
         }
 

@@ -24,7 +24,7 @@ pub(crate) fn text(old: &[u8], settings: &Settings, extras: &Extras) -> Result<S
     if let Some(users) = extras.user_lines(settings) {
         page.put(
             "user",
-            (!users.is_empty()).then(|| array(users)).transpose()?,
+            (!users.is_empty()).then(|| array(&users)).transpose()?,
         );
     }
     Ok(page.document.to_string())

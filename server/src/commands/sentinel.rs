@@ -9,6 +9,7 @@ use engine::command::row::{container, row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::traits::{Secrets, Traits};
 use engine::resp::reply::ReplyWriter;
+use reports::records::secrets::sentinel_option;
 
 const ADMIN: Flags = Flags::ADMIN
     .union(Flags::SENTINEL)
@@ -113,7 +114,7 @@ const CONFIG: Command = Command {
     )])
     .history(&[("7.2.0", "Takes several parameters.")]),
     ..sub(
-        Head::server("config", Route::Local).secrets(Secrets::From(3)),
+        Head::server("config", Route::Local).secrets(Secrets::InOptions(3, sentinel_option)),
         Arity::AtLeast(4),
         "",
         "",
@@ -268,7 +269,7 @@ const SENTINELS: Command = sub(
     GROUP,
 );
 const SET: Command = sub(
-    Head::server("set", Route::Local).secrets(Secrets::From(3)),
+    Head::server("set", Route::Local).secrets(Secrets::InOptions(3, sentinel_option)),
     Arity::AtLeast(5),
     "2.8.4",
     "O(1)",

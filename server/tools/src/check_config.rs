@@ -3,16 +3,19 @@
 use super::check::Outcome;
 use super::for_version::{objection_text, release_of};
 use super::{complain, say};
-use acl::users::NewChannels;
 use config::directive::{Directive, Fatal, Origin};
-use config::load::{Inspected, inspect};
-use config::other_servers::objection;
-use config::{catalogue, redis_file};
+use config::load::{Inspected, inspect, name_at_start};
+use config::other_servers::{Release, objection};
+use config::redis_file;
+use data::ordered::OrderedMap;
 use engine::command::table::table;
 use engine::time::SteadyMillis;
 use persistence::backup::INVENTORY;
 use persistence::snapshot::conversion::Target;
+use rustix::fs::{Access, access};
 use sentinel_protocol::{Sentinel, Setup};
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 /// True if the name of a file says that it has settings or users, and no data.
@@ -33,10 +36,18 @@ pub(super) fn run(path: &Path, target: Option<Target>) -> Outcome {
             return Outcome::Unreadable;
         }
     };
+    if redis_file::lines(&text).any(|line| line.starts_with(b"vars currentEpoch ")) {
+        complain(format_args!(
+            "{}: this is the state of a cluster node, which only its start checks",
+            path.display()
+        ));
+        return Outcome::Unreadable;
+    }
+    let release = target.map(release_of);
     let faults = if path.extension().is_some_and(|extension| extension == "acl") {
-        acl_faults(path)
+        acl_faults(path, true, release)
     } else {
-        config_faults(path, &text, target)
+        config_faults(path, &text, release)
     };
     for fault in &faults {
         say(fault.replace(char::is_control, "?"));
@@ -48,33 +59,67 @@ pub(super) fn run(path: &Path, target: Option<Target>) -> Outcome {
     Outcome::Broken
 }
 
-fn acl_faults(path: &Path) -> Vec<String> {
-    acl::file::faults(path, NewChannels::None)
+fn acl_faults(path: &Path, knows_commands: bool, release: Option<Release>) -> Vec<String> {
+    let mut faults = acl::file::faults(path, knows_commands);
+    // The faults already say if the file can't be read.
+    if let (Some(release), Ok(text)) = (release, std::fs::read(path)) {
+        for (number, line) in (1..)
+            .zip(redis_file::lines(&text))
+            .filter(|(_, line)| line.starts_with(b"user "))
+        {
+            let objections = rule_objections(
+                line.trim_ascii().split(|byte| *byte == b' ').skip(2),
+                release,
+            );
+            faults.extend(objections.map(|why| format!("{}:{number}: {why}", path.display())));
+        }
+    }
+    faults
 }
 
-fn config_faults(path: &Path, text: &[u8], target: Option<Target>) -> Vec<String> {
-    let mut lines = redis_file::directives(text, Origin::Stdin).flatten();
-    let is_sentinel = lines.any(|line| line.name == b"sentinel");
+fn rule_objections<'a>(
+    words: impl Iterator<Item = &'a [u8]>,
+    release: Release,
+) -> impl Iterator<Item = String> {
+    let found = acl::other_servers::objections(words, release).into_iter();
+    found.map(|(rule, objection)| format!("{rule}: {}", objection_text(objection)))
+}
+
+fn config_faults(path: &Path, text: &[u8], release: Option<Release>) -> Vec<String> {
+    let as_sentinel = inspect(path, text, true);
+    // A new Sentinel may monitor nothing yet.
+    let is_sentinel = !as_sentinel.loaded.deferred.sentinel.is_empty()
+        || path
+            .file_stem()
+            .is_some_and(|stem| stem.as_bytes().ends_with(b"sentinel"));
     let Inspected {
         loaded,
         parameters,
         mut faults,
         is_toml,
-    } = inspect(path, text, is_sentinel);
+    } = if is_sentinel {
+        as_sentinel
+    } else {
+        inspect(path, text, false)
+    };
     let (settings, deferred) = (&loaded.settings, &loaded.deferred);
-    faults.extend(deferred.renamed_commands.iter().filter_map(rename_fault));
-    faults.extend(sentinel_faults(&deferred.sentinel));
+    let dir = settings.general.dir.as_path();
+    faults.extend(rename_faults(&deferred.renamed_commands));
+    faults.extend(sentinel_faults(&deferred.sentinel, dir));
     // A Sentinel has other commands, so its rules can't be checked against the table of a server.
     faults.extend(acl::start::faults(settings, &deferred.users, !is_sentinel));
-    if let Some(target) = target {
+    if let Some(release) = release {
         if is_toml {
             faults.push(Fatal::Whole("only Darter reads TOML".into()));
         }
         faults.extend(parameters.iter().filter_map(|line| {
-            let row = catalogue::find(&line.name)?;
-            let objection = objection(row, &line.words.join(&b' '), release_of(target))?;
+            let objection = objection(&line.name, &line.words.join(&b' '), release)?;
             Some(line.refused(objection_text(objection)))
         }));
+        for line in &deferred.users {
+            let objections = rule_objections(line.words.iter().skip(1).map(Vec::as_slice), release);
+            faults.extend(objections.map(|why| line.refused(why)));
+        }
     }
     faults.sort_by_key(|fault| match fault {
         Fatal::At(place, _) => place.line,
@@ -82,24 +127,81 @@ fn config_faults(path: &Path, text: &[u8], target: Option<Target>) -> Vec<String
     });
     let mut lines = Vec::from_iter(faults.iter().map(|fault| describe(path, fault)));
     if !settings.security.aclfile.is_empty() {
-        let dir = settings.general.dir.as_path();
-        lines.extend(acl_faults(&dir.join(settings.security.aclfile.as_path())));
+        lines.extend(acl_faults(
+            &dir.join(settings.security.aclfile.as_path()),
+            !is_sentinel,
+            release,
+        ));
+    }
+    if let Some(file) = settings
+        .replication
+        .with_sentinel
+        .as_ref()
+        .filter(|_| !is_sentinel)
+    {
+        let file = file.as_path();
+        match std::fs::read(file) {
+            Ok(text)
+                if inspect(file, &text, true)
+                    .loaded
+                    .settings
+                    .replication
+                    .with_sentinel
+                    .is_some() =>
+            {
+                lines.push(format!("{}: with-sentinel is for servers", file.display()));
+            }
+            Ok(text) => lines.extend(config_faults(file, &text, None)),
+            Err(error) => lines.push(format!("{}: can't be read: {error}", file.display())),
+        }
     }
     lines
 }
 
-fn rename_fault(line: &Directive) -> Option<Fatal> {
-    let name = line.words.first()?.to_ascii_lowercase();
-    let is_known = table().find_in_any_mode(&name).is_some();
-    (!is_known).then(|| line.refused("No such command in rename-command"))
+fn rename_faults(lines: &[Directive]) -> Vec<Fatal> {
+    // Tells for each name of the lines so far whether a command has it.
+    let mut changed = OrderedMap::<Vec<u8>, bool>::new();
+    let fault = |line: &Directive| {
+        let [old, new] = [0, 1].map(|index| line.words[index].to_ascii_lowercase());
+        let exists = |name: &[u8]| {
+            changed
+                .get(name)
+                .copied()
+                .unwrap_or_else(|| table().find_in_any_mode(name).is_some())
+        };
+        if !exists(&old) {
+            return Some(line.refused("No such command in rename-command"));
+        }
+        if !new.is_empty() && new != old && exists(&new) {
+            return Some(line.refused("Target command name already exists"));
+        }
+        let is_kept = !new.is_empty();
+        changed.extend([(old, false), (new, is_kept)]);
+        None
+    };
+    lines.iter().filter_map(fault).collect()
 }
 
 /// A Sentinel stops at its first bad line, so each one found is left out of the next attempt.
-fn sentinel_faults(lines: &[Directive]) -> Vec<Fatal> {
-    let words = lines.iter().map(|line| line.words.clone());
+fn sentinel_faults(lines: &[Directive], dir: &Path) -> Vec<Fatal> {
+    let words = lines.iter().map(|line| {
+        let mut words = line.words.clone();
+        // A Sentinel looks for its scripts in `dir`.
+        if let [option, _, script] = &mut words[..]
+            && option.to_ascii_lowercase().ends_with(b"-script")
+            && !script.is_empty()
+        {
+            *script = dir
+                .join(OsStr::from_bytes(script))
+                .as_os_str()
+                .as_bytes()
+                .to_vec();
+        }
+        words
+    });
     let mut setup = Setup {
         lines: words.enumerate().collect(),
-        is_executable: |path| Path::new(path).is_file(),
+        is_executable: |path| Path::new(path).is_file() && access(path, Access::EXEC_OK).is_ok(),
         ..Setup::default()
     };
     let mut faults = Vec::new();
@@ -126,8 +228,7 @@ fn describe(checked: &Path, fault: &Fatal) -> String {
                 Origin::File(path) => path,
                 Origin::Stdin | Origin::Flags => checked,
             };
-            let mut words = place.text.split(|byte| b" \t=".contains(byte));
-            let name = String::from_utf8_lossy(words.next().unwrap_or_default());
+            let name = String::from_utf8_lossy(name_at_start(&place.text));
             format!("{}:{}: {name}: {why}", file.display(), place.line)
         }
         Fatal::Whole(why) => format!("{}: {why}", checked.display()),

@@ -3,7 +3,7 @@
 use super::reach::Answer;
 use super::reach::client::Client;
 use super::reach::reply::{figure, printable, strings};
-use acl::users::{NewChannels, Users};
+use acl::users::{NewChannels, SetError, Users};
 use config::parameter::Parameter;
 use config::{Settings, catalogue, change};
 use data::ordered::OrderedMap;
@@ -75,19 +75,28 @@ pub(crate) fn users_with(name: &[u8], rules: &[Vec<u8>]) -> Result<Users, String
         .chain(rules.iter().map(Vec::as_slice));
     let mut users = Users::new(None);
     let result = users.set(name, &Vec::from_iter(rules), NewChannels::None);
-    result
-        .map(|()| users)
-        .map_err(|why| format!("the user {}: {why}", printable(name)))
+    result.map(|()| users).map_err(|why| {
+        let why = match why {
+            SetError::Rule(rule, why) => {
+                format!("{}: {why}", printable(acl::rule::without_secret(&rule)))
+            }
+            why => why.to_string(),
+        };
+        format!("the user {}: {why}", printable(name))
+    })
 }
 
-/// A user's rules in Darter's spelling, with the passwords sorted and last. Rules that Darter lacks stay as they are.
+/// A user's rules in Darter's spelling and in a fixed order. If Darter lacks one of them, all stay as they are.
 pub(crate) fn normal_rules(name: &[u8], rules: &[Vec<u8>]) -> Vec<Vec<u8>> {
     let parsed = users_with(name, rules)
         .ok()
-        .and_then(|users| Some(users.find(name)?.rules()));
-    let mut rules = parsed.unwrap_or_else(|| rules.to_vec());
-    rules.sort_by_key(|rule| is_password(rule).then(|| rule.clone()));
-    rules
+        .and_then(|users| Some(users.find(name)?.sorted_rules()));
+    parsed.unwrap_or_else(|| rules.to_vec())
+}
+
+/// False for a server or Sentinel of Redis or Valkey.
+pub(crate) fn is_darter(member: &mut Client) -> Result<bool, String> {
+    Ok(member.info("server", "darter_version")?.is_some())
 }
 
 /// True for the rule of ACL LIST that has the hash of a password.

@@ -2,7 +2,6 @@
 
 use super::key_list::KeyList;
 use super::progress::ProgressLine;
-use config::catalogue;
 use config::other_servers::{Objection, Release, objection};
 use data::ordered::OrderedMap;
 use persistence::backup::draft::Draft;
@@ -51,7 +50,7 @@ pub(super) fn release_of(target: Target) -> Release {
 pub(super) fn objection_text(objection: Objection) -> &'static str {
     match objection {
         Objection::Refused(why) => why,
-        Objection::Uncertain => "Redis 7.2 lacks this parameter, and that release may lack it, too",
+        Objection::Uncertain => "Redis 7.2 lacks it, and that release may lack it, too",
     }
 }
 
@@ -59,10 +58,7 @@ pub(super) fn objection_text(objection: Objection) -> &'static str {
 pub(super) fn report_settings(origin: &Origin, target: Target) {
     for line in &origin.configuration {
         let (name, value) = line.split_once(' ').unwrap_or_default();
-        let row = catalogue::find(name.as_bytes());
-        if let Some(objection) =
-            row.and_then(|row| objection(row, value.as_bytes(), release_of(target)))
-        {
+        if let Some(objection) = objection(name.as_bytes(), value.as_bytes(), release_of(target)) {
             super::say(format_args!(
                 "Leave {name} out of the configuration: {}",
                 objection_text(objection)

@@ -413,7 +413,13 @@ fn rebuild(
         })?;
     }
     let loads_log = appendonly.unwrap_or(inventory.origin.appendonly);
-    let mut options = options_for(&draft, loads_log);
+    let of_files = options_for(&draft, loads_log);
+    let mut options = Vec::from_iter(
+        of_files
+            .iter()
+            .map(|(name, value)| format!("--{name} {value}")),
+    )
+    .join(" ");
     if loads_log {
         for word in replay_options(&inventory.origin).map_err(Failed::For)? {
             options.push(' ');
@@ -422,7 +428,7 @@ fn rebuild(
     }
     let version = snapshot_version(&draft)
         .map_err(|fault| Failed::For(format!("can't read {}: {fault}", target.display())))?;
-    let configuration = configuration_file(&inventory.origin);
+    let configuration = configuration_file(&inventory.origin, &of_files);
     if let Some(text) = &configuration {
         let written = draft.write(CONFIGURATION, text.as_bytes());
         written
@@ -458,11 +464,14 @@ fn snapshot_version(draft: &Draft<'_>) -> Result<Option<u32>, LoadFault> {
 }
 
 /// Options with which a server finds the files of `draft`.
-fn options_for(draft: &Draft<'_>, appendonly: bool) -> String {
-    let mut options = format!("--appendonly {}", if appendonly { "yes" } else { "no" });
-    let mut add = |option: &str, name: &str, default: &str| {
+fn options_for(draft: &Draft<'_>, appendonly: bool) -> Vec<(&'static str, String)> {
+    let mut options = vec![(
+        "appendonly",
+        if appendonly { "yes" } else { "no" }.to_owned(),
+    )];
+    let mut add = |option, name: &str, default: &str| {
         if name != default {
-            options += &format!(" --{option} {name}");
+            options.push((option, name.to_owned()));
         }
     };
     for file in draft.files() {

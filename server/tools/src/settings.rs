@@ -69,22 +69,27 @@ pub(super) fn read_user_lines(client: &mut Client) -> Result<Vec<String>, String
     Ok(read_users(client)?.into_iter().map(line).collect())
 }
 
-/// A configuration file for a server that replaces the origin. None if the backup has neither parameters nor users.
-pub(super) fn configuration_file(origin: &Origin) -> Option<String> {
-    let mut text = "# The parameters and users of the backup's server. Add masterauth and the other secret parameters.\n\
-        # The lines in comments named that server's own addresses, files and role.\n"
+/// A configuration file for a server that replaces the origin, with the `options` by which it finds the restored data.
+/// None if the backup has neither parameters nor users.
+pub(super) fn configuration_file(origin: &Origin, options: &[(&str, String)]) -> Option<String> {
+    let mut text = "# The parameters and users of the backup's server. Add masterauth, the other secret parameters, and any rename-command.\n\
+        # The lines in comments depend on that server's own addresses, files and role.\n"
         .to_owned();
     for line in origin.configuration.iter().chain(&origin.users) {
         // An inventory must not bring in other directives, such as `include`.
         let name = line.split(' ').next().unwrap_or_default();
-        let is_shared =
-            catalogue::find(name.as_bytes()).is_some_and(|row| !row.marks.has(Marks::LOCAL));
+        let is_shared = catalogue::find(name.as_bytes())
+            .is_some_and(|row| !row.marks.has(Marks::LOCAL))
+            && !name.starts_with("tls-");
         let mark = if is_shared || name == "user" {
             ""
         } else {
             "# "
         };
         text += &format!("{mark}{}\n", printable(line.as_bytes()));
+    }
+    for (name, value) in options {
+        text += &format!("{name} {}\n", quote_if_needed(value.as_bytes(), b""));
     }
     (origin.configuration.len() + origin.users.len() > 0).then_some(text)
 }

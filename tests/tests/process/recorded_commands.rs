@@ -95,7 +95,9 @@ impl Primary {
     }
 
     fn acknowledgement(&mut self) -> Option<usize> {
-        Some(self.request()?[2].parse().expect("it is an offset"))
+        let is_offset = |words: &Vec<String>| words[2] != "SETTINGS";
+        let words = std::iter::from_fn(|| self.request()).find(is_offset)?;
+        Some(words[2].parse().expect("it is an offset"))
     }
 
     /// Sends `bytes`, and waits until they are acknowledged.

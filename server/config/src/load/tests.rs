@@ -524,7 +524,9 @@ fn the_whole_is_checked_at_the_end() {
             .text(text.as_bytes(), &Origin::Stdin)
             .expect("the configuration is valid");
         loader.settings.cluster.enabled = true;
-        loader.finish(Source::Nowhere)
+        loader
+            .check_whole()
+            .map(|()| loader.finish(Source::Nowhere))
     };
     let fault = in_cluster("replicaof a 1").expect_err("a replica cannot be in a cluster");
     assert!(fault.to_string().contains("not allowed in cluster mode"));

@@ -111,6 +111,8 @@ fn write_own(report: &Report, on_epoll: usize, text: &mut Text) {
         }
     }
     text.line("darter_version", identity::VERSION);
+    let overriding = Vec::from_iter(report.settings.elsewhere.overriding());
+    text.line("darter_config_overridden", overriding.join(","));
     let following = &report.storage.replication.following;
     text.line(INFO_FIELD, following.json_source(&report.settings).name());
     text.line("darter_cores", cores).gauge("darter_cores");

@@ -107,8 +107,9 @@ fn code_of(error: &[u8]) -> String {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditedCall {
     name: String,
-    /// The first arguments, quoted.
-    shown: Vec<String>,
+    /// The first arguments.
+    shown: Vec<Vec<u8>>,
+    has_rules: bool,
     argument_count: usize,
     db: DbIndex,
     within: Within,
@@ -125,27 +126,28 @@ impl AuditedCall {
         let names_user = matches!(table().row(command).secrets(), Some(Secrets::From(2)));
         let words = shown(*args).enumerate().skip(first);
         let words = words.take(public_arguments(command)).map(|(index, word)| {
+            let is_name = has_only_names || names_user && index == first;
             let word = if has_rules && index > first {
                 &rule_without_secret(args.at(index))
+            } else if is_name && !args.at(index).starts_with(b">") {
+                args.at(index)
             } else if may_be_misplaced_secret(args, index) {
                 REDACTED
-            } else if has_only_names || names_user && index == first {
-                args.at(index)
             } else {
                 word
             };
-            let mut quoted = String::new();
-            push_quoted(&mut quoted, shortened(word));
-            let mark = if word.len() > MAX_NAME_BYTES {
-                "..."
+            // The end of a long rule may give more than its beginning.
+            if has_rules {
+                word
             } else {
-                ""
-            };
-            format!("{}{mark}", UserData(quoted))
+                word.get(..=MAX_NAME_BYTES).unwrap_or(word)
+            }
+            .to_vec()
         });
         AuditedCall {
             name: name.replace('|', " ").to_uppercase(),
             shown: words.collect(),
+            has_rules,
             argument_count: args.len().saturating_sub(first),
             db,
             within,
@@ -188,13 +190,20 @@ impl AuditedCall {
 
     fn arguments(&self, outcome: &Outcome) -> String {
         // Any user can have a command refused, so that line must stay short.
-        let count = match outcome {
-            Outcome::Refused(_) => self.shown.len().min(MAX_WORDS),
-            _ => self.shown.len(),
+        let is_refused = matches!(outcome, Outcome::Refused(_));
+        let count = self
+            .shown
+            .len()
+            .min(if is_refused { MAX_WORDS } else { usize::MAX });
+        let quoted = |word: &Vec<u8>| {
+            let is_cut = word.len() > MAX_NAME_BYTES && (is_refused || !self.has_rules);
+            let mut quoted = String::new();
+            push_quoted(&mut quoted, if is_cut { shortened(word) } else { word });
+            format!("{}{}", UserData(quoted), if is_cut { "..." } else { "" })
         };
         let hidden = self.argument_count - count;
         let rest = (hidden > 0).then(|| format!("({hidden} more)"));
-        Vec::from_iter(self.shown[..count].iter().cloned().chain(rest)).join(" ")
+        Vec::from_iter(self.shown[..count].iter().map(quoted).chain(rest)).join(" ")
     }
 }
 
@@ -257,6 +266,11 @@ pub fn log_further_calls(client: &ClientIdentity) {
         "further commands in a script",
         client,
     );
+}
+
+/// Logs that a client has turned the audit log on. Its command was not audited, as the log was off when it came.
+pub fn log_start(client: &ClientIdentity) {
+    log_event("start", "done", "the audit log is turned on", client);
 }
 
 fn log_event(name: &str, outcome: &str, text: &str, client: &ClientIdentity) {

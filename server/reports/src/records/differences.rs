@@ -67,15 +67,13 @@ impl Fingerprints {
         };
         let value = |name| match name {
             USERS => Some(of_users(&|user| {
-                user.rules()
+                user.sorted_rules()
                     .into_iter()
                     .filter(|rule| !is_hash(rule))
                     .collect()
             })),
             PASSWORDS => Some(of_users(&|user| {
-                let mut hashes = Vec::from_iter(user.rules().into_iter().filter(is_hash));
-                hashes.sort();
-                hashes
+                user.sorted_rules().into_iter().filter(is_hash).collect()
             })),
             _ => {
                 let row = catalogue::find(name.as_bytes())?;
@@ -247,6 +245,16 @@ mod tests {
                 assert_eq!(found.join(" "), expected, "{lines:?}");
             }
         }
+    }
+
+    #[test]
+    fn only_an_order_that_has_an_effect_counts() {
+        let of = |rules: &str| fingerprints(&[&format!("user a {rules}")]);
+        assert_eq!(
+            of("~a %R~b &c &d +get +set (+del) (~e)"),
+            of("(~e) +set &d %R~b (+del) +get &c ~a (~e)")
+        );
+        assert_ne!(of("+@read -get"), of("-get +@read"));
     }
 
     #[test]

@@ -95,3 +95,27 @@ pub fn parameter(name: &[u8]) -> Option<Values> {
         false => catalogue::find(name).map(|_| Values::Public(1)),
     }
 }
+
+/// The values that follow an option of SENTINEL SET or SENTINEL CONFIG SET.
+pub fn sentinel_option(name: &[u8]) -> Option<Values> {
+    match name {
+        b"auth-pass" | b"sentinel-pass" => Some(Values::Secret(1)),
+        // The new name of a command protects it as a password does.
+        b"rename-command" => Some(Values::Secret(2)),
+        b"auth-user"
+        | b"quorum"
+        | b"down-after-milliseconds"
+        | b"failover-timeout"
+        | b"parallel-syncs"
+        | b"master-reboot-down-after-period"
+        | b"notification-script"
+        | b"client-reconfig-script"
+        | b"sentinel-user"
+        | b"announce-ip"
+        | b"announce-port"
+        | b"resolve-hostnames"
+        | b"announce-hostnames"
+        | b"loglevel" => Some(Values::Public(1)),
+        _ => None,
+    }
+}

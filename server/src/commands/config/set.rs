@@ -56,6 +56,10 @@ pub(super) fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>)
         loading: call.core.context.process.storage.loading.is_under_way(),
     };
     let arguments: Vec<Vec<u8>> = args.skip(2).iter().map(<[u8]>::to_vec).collect();
+    let names_audit = arguments
+        .iter()
+        .any(|word| word.eq_ignore_ascii_case(b"audit-log"));
+    let unaudited = (names_audit && !security.audit_log).then(|| call.connection.identity());
     let (context, waiting) = (&mut call.core.context, call.waiting);
     let with_aof = turning_aof_on(&context.settings, &arguments, access);
     let reconfigure = move |core: &mut ServerCore| core.reconfigure(&arguments, access);
@@ -71,7 +75,14 @@ pub(super) fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>)
         context.ask_one(ShardId(0), reconfigure, move |core, made| match made {
             Ok(change) => core.context.ask_each(
                 move |core| core.adopt(&change),
-                move |core, _| end(core, Ok(())),
+                move |core, _| {
+                    if let Some(client) =
+                        unaudited.filter(|_| core.context.settings.security.audit_log)
+                    {
+                        reports::records::audit::log_start(&client);
+                    }
+                    end(core, Ok(()));
+                },
             ),
             Err(fault) => end(core, Err(CommandError::with(fault.to_string()))),
         });

@@ -83,7 +83,11 @@ pub(crate) fn differences(servers: &[Described], compares_all: bool) -> Vec<Diff
         shards.entry(server.shard).or_default().push(server);
     }
     let mut found = Vec::new();
-    for row in catalogue::rows().filter(|row| !row.marks.has(Marks::LOCAL)) {
+    // A node has one database, whatever its parameter says.
+    let is_cluster = servers.iter().any(|server| server.shard.is_some());
+    let is_shared =
+        |row: &&Parameter| !(row.marks.has(Marks::LOCAL) || is_cluster && row.name == "databases");
+    for row in catalogue::rows().filter(is_shared) {
         if compares_all || row.marks.has(Marks::SAME_EVERYWHERE) {
             found.extend(parameter_difference(row, &everyone));
         } else if row.marks.has(Marks::SAME_IN_SHARD) {

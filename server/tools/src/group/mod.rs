@@ -3,6 +3,7 @@
 
 mod change;
 pub(super) mod diff;
+mod needs;
 mod password;
 mod save;
 

@@ -4,13 +4,14 @@
 //! all others accept the password that it sends, and it accepts theirs. Nothing is taken back, as each state is safe.
 
 use super::Group;
-use super::save::{Saving, Subject, order, unsaved};
-use crate::configuration::{is_password, read_users};
+use super::save::{Saving, Subject, order, save_sentinel, unsaved};
+use crate::configuration::{is_darter, is_password, read_users};
 use crate::reach::client::{Client, Password, text_of};
 use crate::reach::members::{Member, Members};
 use crate::reach::reply::word;
 use crate::say;
 use acl::password::PasswordHash;
+use config::elsewhere::USERS;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
@@ -115,11 +116,12 @@ impl Change<'_> {
             let rules = rules.ok_or_else(|| format!("{address} has no user {user}"))?;
             if rules.iter().any(|rule| rule == b"nopass") {
                 return Err(format!(
-                    "the user {user} needs no password on {address}, so a first one would lock its clients out at once"
+                    "the user {user} needs no password on {address}, so a first one would lock its clients out at once. \
+                     The manual's page on groups has the steps"
                 ));
             }
             hashes.extend(rules.into_iter().filter(|rule| is_password(rule)));
-            self.save_server(client)
+            self.try_saving(client)
                 .map_err(|why| unsaved(client, &why))?;
         }
         let logins = users_of_sentinels(members)?;
@@ -133,9 +135,15 @@ impl Change<'_> {
                 shares_user: rules.iter().any(|rule| hashes.contains(rule)),
                 has_other_groups: client.list(&["SENTINEL", "MASTERS"]).map_err(failed)?.len() > 1,
             });
-            self.saving
-                .on_sentinel(client)
-                .map_err(|why| unsaved(client, &why))?;
+            let is_one_word = |byte: &u8| byte.is_ascii_graphic() && !b"\"'".contains(byte);
+            if !self.password.iter().all(is_one_word) && !is_darter(client).map_err(failed)? {
+                return Err(failed(
+                    "this Sentinel would save the password without quotes, and then not start. \
+                    Choose one of ASCII characters, without blanks and quotes"
+                        .to_owned(),
+                ));
+            }
+            save_sentinel(client).map_err(failed)?;
         }
         Ok(parts)
     }
@@ -237,7 +245,7 @@ impl Change<'_> {
         } else if part.shares_user {
             self.set_passwords(round, sentinel)?;
         }
-        self.saving.on_sentinel(sentinel)
+        save_sentinel(sentinel)
     }
 
     /// Gives the user the passwords of this round, and verifies them.
@@ -263,6 +271,17 @@ impl Change<'_> {
     /// True if a parameter with this value names the user.
     fn is_user(&self, name: &str) -> bool {
         self.user == if name.is_empty() { "default" } else { name }
+    }
+
+    fn try_saving(&self, server: &mut Client) -> Result<(), String> {
+        let mut names = vec![USERS];
+        names.extend(self.is_user("").then_some("requirepass"));
+        names.extend(
+            self.is_user(&server.parameter("masteruser")?)
+                .then_some("masterauth"),
+        );
+        self.saving.try_on_server(server, Subject::Users, &names)?;
+        self.saving.on_server(server, Subject::Parameters)
     }
 
     fn save_server(&self, server: &mut Client) -> Result<(), String> {

@@ -6,6 +6,7 @@ use super::identity::{Identity, Mode, Role, SILENCE, is_plain_port};
 use super::location::Address;
 use super::nodes::{announced_address, nodes};
 use super::sentinel;
+use crate::configuration::Parameters;
 use cluster::nodes::{NodeFlags, NodeId};
 use data::resp::info::replicas;
 
@@ -112,11 +113,36 @@ impl Search<'_> {
         } else if let Some(hello) = sentinel::await_hello(&mut client)? {
             self.found.group = hello.group;
             sentinels.push(hello.sentinel);
+        } else {
+            sentinels = self.configured_sentinels()?;
         }
         sentinels
             .iter()
             .for_each(|address| self.add_sentinel(address));
         Ok(())
+    }
+
+    /// The Sentinels that the parameters of the servers name. They count although none is heard, as they may all be down.
+    fn configured_sentinels(&mut self) -> Result<Vec<Address>, String> {
+        let mut sentinels = Vec::new();
+        for Member { client, .. } in &mut self.found.servers {
+            let parameters = Parameters::read(client)?;
+            let named = String::from_utf8_lossy(parameters.given("sentinels").unwrap_or_default());
+            if let Some((group, addresses)) = named.split_once(' ') {
+                group.clone_into(&mut self.found.group);
+                for address in addresses.split(' ') {
+                    sentinels.push(address.parse()?);
+                }
+            } else if self.skipped.is_empty()
+                && parameters
+                    .given("with-sentinel")
+                    .is_some_and(|file| !file.is_empty())
+            {
+                self.failures
+                    .push(format!("the Sentinel of {} is not heard", client.address()));
+            }
+        }
+        Ok(sentinels)
     }
 
     fn add_cluster(&mut self, client: &mut Client) -> Result<(), String> {

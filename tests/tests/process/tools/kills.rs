@@ -102,7 +102,10 @@ fn a_killed_restore_leaves_no_process_and_blocks_no_later_one() {
         });
         let (status, said) = run_words(command(&scene), &line.split(' ').collect::<Vec<_>>());
         assert_eq!(status, 0, "{said}");
-        assert_eq!(scene.names(target), ["appendonlydir", "dump.rdb"]);
+        assert_eq!(
+            scene.names(target),
+            ["appendonlydir", "dump.rdb", "restored.conf"]
+        );
         assert_eq!(scene.names("tmp"), [""; 0]);
     }
     assert_eq!(scene.names(""), ["backups", "new", "tmp", "volume"]);
