@@ -626,7 +626,7 @@ fn the_page_gets_slow_commands_and_a_history() {
     let mut server = Monitored::start("--slowlog-log-slower-than 0");
     let key = ["<b>\"\u{e9}\n\u{202e}".as_bytes(), b"\xff"].concat();
     flush(server.client.queue_words(&[&b"GET"[..], &key]));
-    let words = json!(["GET", "<b>\"\u{e9}\\n\\u{202e}\\xff"]);
+    let words = json!(["GET", "<b>\"\u{e9}\\x0a\\xe2\\x80\\xae\\xff"]);
     assert_eq!(server.status()["slow"][0]["words"], words);
     until("the charts show the commands", || {
         server.run("DEBUG SLEEP 0.02");
