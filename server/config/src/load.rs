@@ -458,7 +458,13 @@ fn assign_words(row: &Parameter, settings: &mut Settings, words: &[Vec<u8>]) -> 
 pub fn name_at_start(line: &[u8]) -> &[u8] {
     let mut parts = line
         .split(|byte| byte.is_ascii() && !byte.is_ascii_alphanumeric() && !b"_-.".contains(byte));
-    parts.next().unwrap_or_default()
+    let word = parts.next().unwrap_or_default();
+    let secrets = catalogue::rows().filter(|row| row.marks.has(Marks::SECRET));
+    let mut starts = secrets.filter_map(|row| {
+        word.get(..row.name.len())
+            .filter(|start| start.eq_ignore_ascii_case(row.name.as_bytes()))
+    });
+    starts.next().unwrap_or(word)
 }
 
 fn unknown(name: &[u8]) -> Reason {
