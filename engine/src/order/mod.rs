@@ -9,6 +9,7 @@ pub mod block;
 pub mod borrowing;
 mod brief;
 mod cold;
+mod coordinator;
 pub mod core;
 mod core_set;
 pub mod exclusive;
