@@ -23,23 +23,22 @@ pub(crate) enum Layer {
 /// The settings from those places.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Elsewhere {
-    in_file: OrderedSet<&'static str>,
     included: OrderedSet<&'static str>,
     overriding: OrderedSet<&'static str>,
     users: OrderedSet<Vec<u8>>,
 }
 
 impl Elsewhere {
-    pub(crate) fn note_parameter(&mut self, name: &'static str, layer: Layer) {
+    /// Notes a line for a parameter. It `is_in_file` if this or an earlier line of the configuration file has set it.
+    pub(crate) fn note_parameter(&mut self, name: &'static str, layer: Layer, is_in_file: bool) {
         if layer == Layer::File {
-            self.in_file.insert(name);
             self.overriding.remove(name);
         }
         if layer == Layer::Included {
             self.included.insert(name);
         }
         // A rewrite reuses the file's line, and otherwise adds one after all includes.
-        if layer == Layer::Arguments || layer == Layer::Included && self.in_file.contains(name) {
+        if layer == Layer::Arguments || layer == Layer::Included && is_in_file {
             self.overriding.insert(name);
         }
     }

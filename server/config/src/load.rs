@@ -10,7 +10,7 @@ use super::topic::general::os_text;
 use super::value::Reason;
 use super::{catalogue, migration, redis_file, toml_file};
 use data::resp::words;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -207,6 +207,8 @@ struct Loader {
     lists: HashMap<&'static str, Vec<Vec<u8>>>,
     depth: usize,
     layer: Layer,
+    /// The parameters that the configuration file has set so far.
+    in_file: HashSet<&'static str>,
     elsewhere: Elsewhere,
     /// Set in an inspection.
     findings: Option<Findings>,
@@ -274,7 +276,10 @@ impl Loader {
         if let Some(row) = catalogue::find(&directive.name) {
             self.assign(row, &directive)
                 .map_err(|why| directive.refused(why))?;
-            self.elsewhere.note_parameter(row.name, layer);
+            self.in_file
+                .extend((layer == Layer::File).then_some(row.name));
+            self.elsewhere
+                .note_parameter(row.name, layer, self.in_file.contains(row.name));
             if let Some(findings) = &mut self.findings {
                 findings.parameters.push(directive);
             }
