@@ -70,6 +70,7 @@ fn awaits_more_replies(connection: &Connection) -> bool {
     let is_soon = matches!(
         connection.hold,
         Hold::None
+            | Hold::Answer
             | Hold::UnderWay
             | Hold::Earlier
             | Hold::Restartable
