@@ -67,16 +67,17 @@ impl DelayedReplies {
 
 /// True if the connection has little output, and more replies will follow soon without any action of the client.
 fn awaits_more_replies(connection: &Connection) -> bool {
-    let is_soon = matches!(
-        connection.hold,
+    let is_soon = match connection.hold {
         Hold::None
-            | Hold::Answer
-            | Hold::UnderWay
-            | Hold::Earlier
-            | Hold::Restartable
-            | Hold::Handover
-            | Hold::Forwarding
-    );
+        | Hold::UnderWay
+        | Hold::Earlier
+        | Hold::Restartable
+        | Hold::Handover
+        | Hold::Forwarding => true,
+        // Such a command may take long. A delay pays only if each reply of a pipeline would otherwise need a send.
+        Hold::Answer => !connection.input.is_empty(),
+        _ => false,
+    };
     let goes_on = connection.input.goes_on_soon();
     is_soon && (goes_on || !connection.pipeline.is_idle()) && connection.out.len() < ENOUGH_BYTES
 }
