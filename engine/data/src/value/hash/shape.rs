@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use foldhash::{HashSet, HashSetExt};
 
 use crate::packed::text::Text;
+use crate::table::hash::{HashSeed, hash};
 use crate::table::size_class::size_class;
 
 /// Distinct field names in the order of the hash from which they were taken. A shape never changes, and is freed with its last hash.
@@ -114,15 +115,10 @@ impl Drop for Shape {
     }
 }
 
-/// The length of a name, and eight bits that follow from its ends. A search compares only the names with the same mark.
+/// The length of a name, and eight bits that follow from all its bytes. A search compares only the names with the same mark.
 #[inline(always)]
 fn mark_of(name: &[u8]) -> u16 {
-    let ends = match *name {
-        [first, .., third_last, second_last, last] => [first, third_last, second_last, last],
-        [first, .., last] => [first, name[1], 0, last],
-        [only] => [only, 0, 0, 0],
-        [] => [0; 4],
-    };
-    let mixed = u32::from_le_bytes(ends).wrapping_mul(0x9e37_79b1) >> 24;
+    // Names such as `user:17:count` differ only in their middle. A collision costs just one comparison, so the seed may be known.
+    let mixed = hash(name, HashSeed(0));
     u16::from_le_bytes([name.len() as u8, mixed as u8])
 }
