@@ -376,6 +376,41 @@ fn a_write_that_is_queued_behind_a_promotion_reaches_the_replicas() {
     });
 }
 
+/// The transactions have no locks while they reload, so the failover can begin before their writes.
+#[test]
+#[ignore = "starts processes"]
+fn a_failover_loses_no_write_that_is_queued_behind_a_reload() {
+    for _ in 0..4 {
+        let mut pair = Pair::start([false, false]);
+        let address = pair.primary.address();
+        let write_until_refused = || {
+            let (mut client, mut highest) = (connect(address), 0);
+            loop {
+                for command in ["MULTI", "DEBUG RELOAD", "INCR n", "EXEC"] {
+                    client.queue(command);
+                }
+                match &flush(&mut client)[3] {
+                    Reply::Error(_) => return highest,
+                    replies => highest = replies.numbers()[1].unwrap_or(highest),
+                }
+            }
+        };
+        let acknowledged = std::thread::scope(|scope| {
+            let writers = [(); 3].map(|()| scope.spawn(write_until_refused));
+            until("the writers have begun", || {
+                ask(&mut pair.at_replica, "GET n").number() > Some(3)
+            });
+            let mut operator = connect(address);
+            until("the failover has begun", || {
+                ask(&mut operator, "FAILOVER").is_ok()
+            });
+            writers.map(|writer| writer.join().expect("a writer ends"))
+        });
+        let highest = acknowledged.into_iter().max();
+        assert_eq!(ask(&mut pair.at_replica, "GET n").number(), highest);
+    }
+}
+
 #[test]
 #[ignore = "starts processes"]
 fn a_transaction_that_no_order_keeps_whole_is_refused() {
@@ -393,6 +428,10 @@ fn a_transaction_that_no_order_keeps_whole_is_refused() {
     assert_refused(&["MULTI", "SET a 1", "DEBUG RELOAD NOSAVE", "SET b 1"]);
     assert_refused(&["MULTI", "SET a 1", "DEBUG RELOAD", "HELLO 3", "SET b 1"]);
     assert_refused(&["WATCH a", "MULTI", "DEBUG LOADAOF", "SET a 1"]);
+    let demotion = "REPLICAOF 127.0.0.1 1";
+    assert_refused(&["MULTI", "GET a", demotion, "EVAL return 0"]);
+    assert_refused(&["MULTI", "SET a 1", demotion, "WAIT 0 0", "SET b 1"]);
+    assert_refused(&["MULTI", demotion, "GET a", "REPLICAOF NO ONE", "SET b 1"]);
     transact(&mut client, &["SET a 1", "DEBUG RELOAD NOSAVE"]);
     transact(&mut client, &["DEBUG RELOAD NOSAVE", "SET b 1"]);
     assert_eq!(ask(&mut client, "MGET a b").numbers(), [None, Some(1)]);

@@ -38,6 +38,8 @@ pub(super) struct Assembly {
     /// Reply of each command, `None` while it is missing.
     pub(super) pieces: Vec<Option<Vec<u8>>>,
     pub(super) locks: Locks,
+    /// True if the locks were released since the gates have admitted the remaining commands.
+    pub(super) has_gap: bool,
     pub(super) refusals: ExecRefusals,
     /// All queued commands, in the order in which they run.
     pub(super) queue: Vec<QueuedCommand>,

@@ -102,6 +102,7 @@ impl ServerCore {
             place: request.client.place,
             pieces: vec![None; queue.commands.len()],
             locks,
+            has_gap: false,
             refusals: ExecRefusals::now(context, request.caller),
             queue: queue.commands,
             sequence,
@@ -137,7 +138,8 @@ pub(super) fn admit_for_shards(
                 queued.command,
                 &queued.args.as_args(),
             )
-            .err();
+            .err()
+            .or(queued.refusal.take());
             db = database_after(queued, db, context.settings.general.databases);
         }
     }

@@ -7,7 +7,7 @@
 use super::exec::is_session;
 use super::queue::QueuedCommand;
 use engine::command::error::CommandError;
-use engine::command::flags::Flags;
+use engine::command::flags::{Acl, Flags};
 use engine::command::head::Route;
 use engine::command::table::table;
 use engine::command::traits::Traits;
@@ -63,12 +63,19 @@ impl Sequence {
             Side::Before => first..=dividing.next_back().unwrap_or(first_dividing),
             Side::After => first_dividing..=last,
         };
+        let moves_role = queue[passed.clone()].iter().any(changes_role);
+        // The side follows from the present role, which an earlier command would have changed.
+        if moves_role && queue[..first].iter().any(changes_role) {
+            return Err(DIVIDED);
+        }
         // Any other command, such as INFO or AUTH, could tell that the order has changed.
         let is_indifferent = |queued: &QueuedCommand| {
             if awaits_locks(queued) {
                 return side_of(queued, circumstances) == Some(side);
             }
-            uses_keys(queued) || queued.prepared.command.row.has(Traits::PRIVATE)
+            let row = queued.prepared.command.row;
+            let asks_role = row.acl.contains(Acl::SCRIPTING) || matches!(row.route(), Route::Wait);
+            (uses_keys(queued) || row.has(Traits::PRIVATE)) && !(moves_role && asks_role)
         };
         if !queue[passed.clone()].iter().all(is_indifferent) {
             return Err(DIVIDED);
@@ -112,12 +119,16 @@ fn uses_keys(queued: &QueuedCommand) -> bool {
 /// the keys or replaces them.
 fn side_of(queued: &QueuedCommand, circumstances: Circumstances) -> Option<Side> {
     let args = queued.args.as_args();
-    let sets_role = is_named(queued, "replicaof") || is_named(queued, "slaveof");
-    if sets_role && circumstances.is_replica && args.is(1, "no") && args.is(2, "one") {
+    if changes_role(queued) && circumstances.is_replica && args.is(1, "no") && args.is(2, "one") {
         return (!circumstances.is_watching).then_some(Side::Before);
     }
     let keeps_data = is_named(queued, "debug|reload") && args.len() == 2;
-    (sets_role || keeps_data || is_named(queued, "failover")).then_some(Side::After)
+    (changes_role(queued) || keeps_data || is_named(queued, "failover")).then_some(Side::After)
+}
+
+/// True for REPLICAOF. FAILOVER changes the role only after its reply.
+fn changes_role(queued: &QueuedCommand) -> bool {
+    is_named(queued, "replicaof") || is_named(queued, "slaveof")
 }
 
 /// True for the command with this name, which is one that awaits the locks.

@@ -18,11 +18,18 @@ use super::queue::QueuedCommand;
 use super::sequence::awaits_locks;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::replication::refusals::{NO_WRITES, is_read_only};
 use crate::sessions::Connection;
 use crate::sessions::dispatch::next_request;
 use crate::sessions::turns::{begin_administration, end_administration, end_isolation, isolate};
+use engine::command::error::CommandError;
+use engine::command::flags::{Acl, Flags};
 use engine::order::core::{Request, Watching};
 use runtime::net::ConnId;
+
+const PAUSED: CommandError = CommandError::new(
+    "TRYAGAIN writes were paused while an earlier command of this transaction ran",
+);
 
 /// Gets all locks for the EXEC of `request`, which has the commands `queue`, and continues when it has the locks.
 pub(super) fn lock(
@@ -67,6 +74,9 @@ impl ServerCore {
         assembly: &mut Assembly,
         next: Option<usize>,
     ) -> bool {
+        if matches!(assembly.locks, Locks::Held(_)) && std::mem::take(&mut assembly.has_gap) {
+            self.refuse_late_writes(&mut assembly.queue[next.unwrap_or_default()..]);
+        }
         let context = &mut self.context;
         let place = assembly.place;
         let request = |context: &CoreContext, connection: &mut Connection| {
@@ -90,6 +100,7 @@ impl ServerCore {
                 }
             }
             (Locks::Released, Some(_)) => {
+                assembly.has_gap = true;
                 assembly.locks = lock(context, request(context, connection), None, &assembly.queue)
             }
             (Locks::Held(locks), Some(next)) if !is_answered_here(&assembly.queue[next]) => {
@@ -107,5 +118,26 @@ impl ServerCore {
             _ => return false,
         }
         true
+    }
+
+    /// Refuses the writes among `commands` if the server takes none any more. A failover that has begun while the transaction had no
+    /// locks does not wait for them, so they would be acknowledged and lost.
+    fn refuse_late_writes(&self, commands: &mut [QueuedCommand]) {
+        let context = &self.context;
+        let refusal = if is_read_only(&context.process, &context.settings) {
+            CommandError::new(NO_WRITES)
+        } else if self.sessions.pause.what(context.steady).is_some() {
+            PAUSED
+        } else {
+            return;
+        };
+        for queued in commands {
+            let row = queued.prepared.command.row;
+            let is_script = row.acl.contains(Acl::SCRIPTING) && !is_session(queued);
+            if row.flags.contains(Flags::WRITE) || is_script && !row.flags.contains(Flags::READONLY)
+            {
+                queued.refusal = Some(refusal.clone());
+            }
+        }
     }
 }
