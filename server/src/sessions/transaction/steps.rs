@@ -124,19 +124,22 @@ impl ServerCore {
     /// locks does not wait for them, so they would be acknowledged and lost.
     fn refuse_late_writes(&self, commands: &mut [QueuedCommand]) {
         let context = &self.context;
-        let refusal = if is_read_only(&context.process, &context.settings) {
-            CommandError::new(NO_WRITES)
-        } else if self.sessions.pause.what(context.steady).is_some() {
-            PAUSED
-        } else {
+        let is_replica = is_read_only(&context.process, &context.settings);
+        if !is_replica && self.sessions.pause.what(context.steady).is_none() {
             return;
-        };
+        }
         for queued in commands {
             let row = queued.prepared.command.row;
             let is_script = row.acl.contains(Acl::SCRIPTING) && !is_session(queued);
-            if row.flags.contains(Flags::WRITE) || is_script && !row.flags.contains(Flags::READONLY)
-            {
-                queued.refusal = Some(refusal.clone());
+            if row.flags.contains(Flags::WRITE) {
+                queued.refusal = Some(if is_replica {
+                    CommandError::new(NO_WRITES)
+                } else {
+                    PAUSED
+                });
+            } else if is_script && !is_replica && !row.flags.contains(Flags::READONLY) {
+                // A script checks the role itself, but not the pause.
+                queued.refusal = Some(PAUSED);
             }
         }
     }
