@@ -5,10 +5,16 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use foldhash::{HashSet, HashSetExt};
+use hashbrown::HashTable;
 
 use crate::packed::text::Text;
 use crate::table::hash::{HashSeed, hash};
 use crate::table::size_class::size_class;
+
+/// Greatest number of names that a search passes one by one.
+const MAX_SCANNED: usize = 32;
+/// A collision costs just one comparison, and a shape has few names, so the seed may be known.
+const SEED: HashSeed = HashSeed(0);
 
 /// Distinct field names in the order of the hash from which they were taken. A shape never changes, and is freed with its last hash.
 #[derive(Debug)]
@@ -16,6 +22,8 @@ pub(super) struct Shape {
     names: Box<[Name]>,
     /// The characters of all names.
     bytes: Box<[u8]>,
+    /// The indices of the names, if these are too many for a scan. A load looks up each name of each hash.
+    indices: Option<Box<HashTable<u16>>>,
     /// A sum of bytes that includes those of this shape.
     account: Arc<AtomicU64>,
 }
@@ -53,13 +61,25 @@ impl Shape {
                 bytes.extend_from_slice(name);
             });
         }
-        let shape = Shape {
+        let mut shape = Shape {
             names: names.into(),
             bytes: bytes.into(),
+            indices: None,
             account: account.clone(),
         };
+        shape.indices =
+            (shape.names.len() > MAX_SCANNED).then(|| Box::new(shape.table_of_indices()));
         account.fetch_add(shape.allocated() as u64, Relaxed);
         Some(shape)
+    }
+
+    fn table_of_indices(&self) -> HashTable<u16> {
+        let hash_at = |index: &u16| hash(self.name((*index).into()).unwrap_or_default(), SEED);
+        let mut table = HashTable::with_capacity(self.names.len());
+        for index in (0..).take(self.names.len()) {
+            table.insert_unique(hash_at(&index), index, hash_at);
+        }
+        table
     }
 
     /// Returns the name at `index`, if there are so many.
@@ -72,6 +92,12 @@ impl Shape {
     /// Returns the index of a name.
     #[inline]
     pub(super) fn index_of(&self, name: &[u8]) -> Option<usize> {
+        if let Some(indices) = &self.indices {
+            let has_name = |index: &u16| self.name((*index).into()) == Some(name);
+            return indices
+                .find(hash(name, SEED), has_name)
+                .map(|&index| index.into());
+        }
         let mark = mark_of(name);
         (self.names.iter().enumerate())
             .position(|(index, own)| own.mark == mark && self.name(index) == Some(name))
@@ -106,6 +132,9 @@ impl Shape {
         size_class(size_of::<(Shape, [usize; 2])>())
             + size_class(size_of_val(&*self.names))
             + size_class(self.bytes.len())
+            + self.indices.as_deref().map_or(0, |table| {
+                size_class(size_of_val(table)) + size_class(table.allocation_size())
+            })
     }
 }
 
@@ -118,7 +147,7 @@ impl Drop for Shape {
 /// The length of a name, and eight bits that follow from all its bytes. A search compares only the names with the same mark.
 #[inline(always)]
 fn mark_of(name: &[u8]) -> u16 {
-    // Names such as `user:17:count` differ only in their middle. A collision costs just one comparison, so the seed may be known.
-    let mixed = hash(name, HashSeed(0));
+    // Names such as `user:17:count` differ only in their middle.
+    let mixed = hash(name, SEED);
     u16::from_le_bytes([name.len() as u8, mixed as u8])
 }

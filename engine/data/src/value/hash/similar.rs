@@ -18,7 +18,7 @@ const ANCHORS: usize = 4;
 const REFERENCE_BYTES: usize = 2;
 /// Bytes that a shape has to save in a hash. They pay for its address.
 const MIN_SAVED_BYTES: isize = 16;
-/// A shape grows to at most twice the names of a hash, and this many more. Each search for a field passes the shape's names.
+/// A shape grows to at most twice the names of a hash, and this many more, so that references stay short.
 const SPARE_NAMES: usize = 32;
 
 impl Shapes {
