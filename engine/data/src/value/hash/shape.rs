@@ -5,7 +5,6 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use foldhash::{HashSet, HashSetExt};
-use hashbrown::HashTable;
 
 use crate::packed::text::Text;
 use crate::table::hash::{HashSeed, hash};
@@ -16,14 +15,15 @@ const MAX_SCANNED: usize = 32;
 /// A collision costs just one comparison, and a shape has few names, so the seed may be known.
 const SEED: HashSeed = HashSeed(0);
 
+/// A slot that has no index.
+const EMPTY: [u8; 2] = [u8::MAX; 2];
+
 /// Distinct field names in the order of the hash from which they were taken. A shape never changes, and is freed with its last hash.
 #[derive(Debug)]
 pub(super) struct Shape {
     names: Box<[Name]>,
-    /// The characters of all names.
+    /// The characters of all names, and then the [slots](Shape::slots). A field for those would enlarge each of the many small shapes.
     bytes: Box<[u8]>,
-    /// The indices of the names, if these are too many for a scan. A load looks up each name of each hash.
-    indices: Option<Box<HashTable<u16>>>,
     /// A sum of bytes that includes those of this shape.
     account: Arc<AtomicU64>,
 }
@@ -61,25 +61,27 @@ impl Shape {
                 bytes.extend_from_slice(name);
             });
         }
-        let mut shape = Shape {
+        let mut slots = vec![EMPTY; slot_count(names.len())];
+        for (index, name) in (0_u16..).zip(&names) {
+            let name = &bytes[name.start.into()..][..usize::from(name.mark as u8)];
+            if let Some(free) = probes(name, slots.len()).find(|at| slots[*at] == EMPTY) {
+                slots[free] = index.to_le_bytes();
+            }
+        }
+        bytes.extend(slots.as_flattened());
+        let shape = Shape {
             names: names.into(),
             bytes: bytes.into(),
-            indices: None,
             account: account.clone(),
         };
-        shape.indices =
-            (shape.names.len() > MAX_SCANNED).then(|| Box::new(shape.table_of_indices()));
         account.fetch_add(shape.allocated() as u64, Relaxed);
         Some(shape)
     }
 
-    fn table_of_indices(&self) -> HashTable<u16> {
-        let hash_at = |index: &u16| hash(self.name((*index).into()).unwrap_or_default(), SEED);
-        let mut table = HashTable::with_capacity(self.names.len());
-        for index in (0..).take(self.names.len()) {
-            table.insert_unique(hash_at(&index), index, hash_at);
-        }
-        table
+    /// A hash table of the indices of the names, with linear probing. It is empty if a scan of the names is as fast.
+    #[inline]
+    fn slots(&self) -> &[[u8; 2]] {
+        self.bytes[self.name_bytes()..].as_chunks().0
     }
 
     /// Returns the name at `index`, if there are so many.
@@ -92,11 +94,13 @@ impl Shape {
     /// Returns the index of a name.
     #[inline]
     pub(super) fn index_of(&self, name: &[u8]) -> Option<usize> {
-        if let Some(indices) = &self.indices {
-            let has_name = |index: &u16| self.name((*index).into()) == Some(name);
-            return indices
-                .find(hash(name, SEED), has_name)
-                .map(|&index| index.into());
+        if self.names.len() > MAX_SCANNED {
+            let slots = self.slots();
+            let used = probes(name, slots.len())
+                .map(|at| slots[at])
+                .take_while(|slot| *slot != EMPTY);
+            let mut indices = used.map(|slot| usize::from(u16::from_le_bytes(slot)));
+            return indices.find(|index| self.name(*index) == Some(name));
         }
         let mark = mark_of(name);
         (self.names.iter().enumerate())
@@ -124,7 +128,7 @@ impl Shape {
 
     /// Total length of the names in bytes.
     pub(super) fn name_bytes(&self) -> usize {
-        self.bytes.len()
+        self.bytes.len() - size_of_val(&EMPTY) * slot_count(self.names.len())
     }
 
     /// Memory in bytes, with the counts of its `Arc`.
@@ -132,9 +136,6 @@ impl Shape {
         size_class(size_of::<(Shape, [usize; 2])>())
             + size_class(size_of_val(&*self.names))
             + size_class(self.bytes.len())
-            + self.indices.as_deref().map_or(0, |table| {
-                size_class(size_of_val(table)) + size_class(table.allocation_size())
-            })
     }
 }
 
@@ -144,10 +145,50 @@ impl Drop for Shape {
     }
 }
 
+/// Number of slots for so many names. At least half of them stay empty.
+#[inline]
+fn slot_count(names: usize) -> usize {
+    if names > MAX_SCANNED {
+        (2 * names).next_power_of_two()
+    } else {
+        0
+    }
+}
+
+/// The positions at which a name may be among `count` slots, in the order of a search.
+#[inline]
+fn probes(name: &[u8], count: usize) -> impl Iterator<Item = usize> {
+    let first = hash(name, SEED) as usize;
+    (0..count).map(move |step| first.wrapping_add(step) & (count - 1))
+}
+
 /// The length of a name, and eight bits that follow from all its bytes. A search compares only the names with the same mark.
 #[inline(always)]
 fn mark_of(name: &[u8]) -> u16 {
     // Names such as `user:17:count` differ only in their middle.
     let mixed = hash(name, SEED);
     u16::from_le_bytes([name.len() as u8, mixed as u8])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_name_is_found_with_and_without_slots() {
+        let names = Vec::from_iter((0..600).map(|number| format!("user:{number:03}:count")));
+        for count in [1, MAX_SCANNED, MAX_SCANNED + 1, 512] {
+            let texts = names[..count]
+                .iter()
+                .map(|name| Text::Bytes(name.as_bytes()));
+            let shape = Shape::of(texts, &Arc::default()).expect("the names are distinct");
+            assert_eq!(shape.name_bytes(), count * names[0].len());
+            for (index, name) in names.iter().enumerate() {
+                assert_eq!(
+                    shape.index_of(name.as_bytes()),
+                    (index < count).then_some(index)
+                );
+            }
+        }
+    }
 }
