@@ -16,6 +16,7 @@ mod field_table;
 mod many;
 #[cfg(test)]
 mod model;
+mod name_hashes;
 mod packed;
 mod past;
 mod shape;

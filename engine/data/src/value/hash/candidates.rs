@@ -4,6 +4,8 @@
 //! mixes those of thousands of tenants, and its load still finds the shapes that the saving server had. It shrinks again
 //! within seconds.
 
+use crate::table::cell::prefetch_to_write;
+
 /// Bytes that the names of a set must have taken in hashes before the set gets a shape. Even if no later hash has these names, the
 /// shape then adds only a few percent.
 pub(super) const MIN_REPEATED_BYTES: usize = 1024;
@@ -38,6 +40,13 @@ pub(super) struct Candidates {
 impl Candidates {
     pub(super) fn allocated(&self) -> usize {
         size_of_val(&*self.buckets)
+    }
+
+    /// Prefetches the count of a set.
+    #[inline]
+    pub(super) fn prefetch(&self, fingerprint: u64) {
+        let index = (fingerprint >> 32) as usize & self.buckets.len().saturating_sub(1);
+        prefetch_to_write(self.buckets.as_ptr().wrapping_add(index).cast());
     }
 
     /// Counts a hash whose names take `bytes`. Returns true if they are worth a shape now.

@@ -9,6 +9,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::name_hashes::NameHashes;
 use super::shape::Shape;
 use super::shapes::Shapes;
 use crate::defrag::Mover;
@@ -366,7 +367,8 @@ impl Packed {
 
     /// Takes the shape for its names, if there is one with which it is smaller.
     pub(super) fn share(&mut self, shapes: &mut Shapes, seed: HashSeed) {
-        let Some(shape) = shapes.find(self.iter().map(|(name, _)| name), seed) else {
+        let names = self.iter().map(|(name, _)| name);
+        let Some(shape) = shapes.find(names.clone(), &NameHashes::of(names, seed), seed) else {
             return;
         };
         let former = self.0.shape();

@@ -12,7 +12,7 @@ use crate::table::size_class::size_class;
 
 /// Greatest number of names that a search passes one by one.
 const MAX_SCANNED: usize = 32;
-/// A collision costs just one comparison, and a shape has few names, so the seed may be known.
+/// The seed may be known: names that are chosen to collide make a search pass all names, as every search of a listpack does.
 const SEED: HashSeed = HashSeed(0);
 
 /// A slot that has no index.
@@ -33,6 +33,14 @@ struct Name {
     start: u16,
     /// See [`mark_of`]. Its low byte is the length.
     mark: u16,
+}
+
+impl Name {
+    /// Its characters, among those of all names.
+    #[inline(always)]
+    fn within(self, bytes: &[u8]) -> &[u8] {
+        &bytes[self.start.into()..][..usize::from(self.mark as u8)]
+    }
 }
 
 impl Shape {
@@ -62,9 +70,10 @@ impl Shape {
             });
         }
         let mut slots = vec![EMPTY; slot_count(names.len())];
-        for (index, name) in (0_u16..).zip(&names) {
-            let name = &bytes[name.start.into()..][..usize::from(name.mark as u8)];
-            if let Some(free) = probes(name, slots.len()).find(|at| slots[*at] == EMPTY) {
+        for (index, name) in (0_u16..).zip(&names).take(slots.len()) {
+            if let Some(free) =
+                probes(name.within(&bytes), slots.len()).find(|at| slots[*at] == EMPTY)
+            {
                 slots[free] = index.to_le_bytes();
             }
         }
@@ -87,8 +96,7 @@ impl Shape {
     /// Returns the name at `index`, if there are so many.
     #[inline(always)]
     pub(super) fn name(&self, index: usize) -> Option<&[u8]> {
-        let name = self.names.get(index)?;
-        Some(&self.bytes[name.start.into()..][..usize::from(name.mark as u8)])
+        Some(self.names.get(index)?.within(&self.bytes))
     }
 
     /// Returns the index of a name.

@@ -11,9 +11,10 @@ use std::sync::{Arc, Weak};
 use hashbrown::HashTable;
 
 use super::candidates::Candidates;
+use super::name_hashes::NameHashes;
 use super::shape::Shape;
 use crate::packed::text::Text;
-use crate::table::hash::{HashSeed, hash};
+use crate::table::hash::HashSeed;
 
 /// The shapes that new hashes of a shard can share.
 #[derive(Debug, Default)]
@@ -61,14 +62,21 @@ impl Shapes {
     pub(super) fn find<'n>(
         &mut self,
         names: impl ExactSizeIterator<Item = Text<'n>> + Clone,
+        hashes: &NameHashes,
         seed: HashSeed,
     ) -> Option<Arc<Shape>> {
-        let (fingerprint, bytes) = fingerprint(names.clone(), seed);
+        let fingerprint = hashes.fingerprint();
         if let Some(shape) = self.get(fingerprint) {
             return Some(shape);
         }
-        if !self.candidates.is_worth_shape(fingerprint, bytes) {
-            return self.find_similar(names, bytes, seed);
+        // The two tables of counts are large while names don't repeat, so their cache misses should overlap.
+        self.candidates.prefetch(fingerprint);
+        let anchors = self.anchors_of(hashes);
+        if !self
+            .candidates
+            .is_worth_shape(fingerprint, hashes.name_bytes)
+        {
+            return self.find_similar(names, hashes, anchors, seed);
         }
         let shape = self.create(names)?;
         self.enter(fingerprint, &shape);
@@ -92,7 +100,7 @@ impl Shapes {
     /// shape for each step.
     pub(super) fn note_growth(&mut self, from: &Shape, to: &Arc<Shape>, seed: HashSeed) {
         if to.extends(from) {
-            self.enter(fingerprint(from.names(), seed).0, to);
+            self.enter(NameHashes::of(from.names(), seed).fingerprint(), to);
         }
     }
 
@@ -125,12 +133,4 @@ impl Known {
     fn hash(&self) -> u64 {
         self.fingerprint
     }
-}
-
-/// Returns the fingerprint of a set of names, and about the bytes that a hash needs for them.
-#[inline]
-fn fingerprint<'n>(names: impl Iterator<Item = Text<'n>>, seed: HashSeed) -> (u64, usize) {
-    names.fold((0, 0), |(sum, bytes), name| {
-        name.with_bytes(|name| (sum.wrapping_add(hash(name, seed)), bytes + 1 + name.len()))
-    })
 }

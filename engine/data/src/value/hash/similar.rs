@@ -7,10 +7,11 @@
 use std::sync::Arc;
 
 use super::candidates::{MIN_REPEATED_BYTES, MIN_REPEATS};
+use super::name_hashes::NameHashes;
 use super::shape::Shape;
 use super::shapes::Shapes;
 use crate::packed::text::Text;
-use crate::table::hash::{HashSeed, hash};
+use crate::table::hash::HashSeed;
 
 /// Number of anchors of a hash. If half of its names are frequent, one hash in sixteen has none of them as an anchor.
 const ANCHORS: usize = 4;
@@ -22,15 +23,22 @@ const MIN_SAVED_BYTES: isize = 16;
 const SPARE_NAMES: usize = 32;
 
 impl Shapes {
+    /// Returns the anchors of a hash, and prefetches the count of the first one.
+    pub(super) fn anchors_of(&self, hashes: &NameHashes) -> [u64; ANCHORS] {
+        let anchors = hashes.lowest();
+        self.neighbors.prefetch(key_of(anchors[0]));
+        anchors
+    }
+
     /// Returns a shape that has enough of these names to save memory.
     #[inline(never)]
     pub(super) fn find_similar<'n>(
         &mut self,
         names: impl ExactSizeIterator<Item = Text<'n>> + Clone,
-        name_bytes: usize,
+        hashes: &NameHashes,
+        anchors: [u64; ANCHORS],
         seed: HashSeed,
     ) -> Option<Arc<Shape>> {
-        let anchors: [u64; ANCHORS] = lowest_hashes(names.clone(), seed);
         let mut best = None;
         let mut most_saved = MIN_SAVED_BYTES;
         for shape in anchors
@@ -46,10 +54,13 @@ impl Shapes {
             }
         }
         // Hashes whose names never repeat end here.
-        if best.is_none() && self.neighbors.count(key_of(anchors[0]), name_bytes) < MIN_REPEATS {
+        if best.is_none()
+            && self.neighbors.count(key_of(anchors[0]), hashes.name_bytes) < MIN_REPEATS
+        {
             return None;
         }
-        self.grow(best.as_deref(), names, anchors[0], seed).or(best)
+        self.grow(best.as_deref(), names, hashes, anchors[0], seed)
+            .or(best)
     }
 
     /// Counts the names that `former` lacks. Returns a shape with the frequent ones, too, once they have cost more than it will.
@@ -57,26 +68,28 @@ impl Shapes {
         &mut self,
         former: Option<&Shape>,
         names: impl ExactSizeIterator<Item = Text<'n>> + Clone,
+        hashes: &NameHashes,
         anchor: u64,
         seed: HashSeed,
     ) -> Option<Arc<Shape>> {
-        let key_beside_anchor = |name: &Text<'_>| hash_of(name, seed) ^ anchor.rotate_left(32);
+        let keys_beside_anchor = hashes.all.iter().map(|hash| hash ^ anchor.rotate_left(32));
         let mut frequent = Vec::new();
         let mut repeated_bytes = 0;
-        let lacking = with_places(former, names.clone());
-        for (name, place) in lacking.filter_map(|(name, found)| Some((name, found.err()?))) {
-            let repeats = self.neighbors.count(key_beside_anchor(&name), name.len());
+        for ((name, found), key) in with_places(former, names.clone()).zip(keys_beside_anchor) {
+            let Err(place) = found else { continue };
+            let repeats = self.neighbors.count(key, name.len());
             if repeats >= MIN_REPEATS {
                 repeated_bytes += repeats as usize * saved_by_sharing(name).max(0) as usize;
-                frequent.push((place, name));
+                frequent.push((place, name, key));
             }
         }
         if repeated_bytes < MIN_REPEATED_BYTES + former.map_or(0, Shape::allocated) {
             return None;
         }
-        for (_, name) in &frequent {
-            self.neighbors.forget(key_beside_anchor(name));
-        }
+        let mut frequent = Vec::from_iter(frequent.into_iter().map(|(place, name, key)| {
+            self.neighbors.forget(key);
+            (place, name)
+        }));
         // A field needs no reference if its name follows that of the previous field. So each new name goes behind its predecessor.
         frequent.extend(former.into_iter().flat_map(Shape::names).enumerate());
         frequent.sort_by_key(|(place, _)| *place);
@@ -89,7 +102,7 @@ impl Shapes {
             return None;
         }
         // A hash that lacks some of the shape's anchors has the next ones instead.
-        let anchors: [u64; 2 * ANCHORS] = lowest_hashes(all.iter().copied(), seed);
+        let anchors: [u64; 2 * ANCHORS] = NameHashes::of(all.iter().copied(), seed).lowest();
         for anchor in anchors.into_iter().take(all.len()) {
             self.enter(key_of(anchor), &shape);
         }
@@ -97,29 +110,10 @@ impl Shapes {
     }
 }
 
-fn hash_of(name: &Text<'_>, seed: HashSeed) -> u64 {
-    name.with_bytes(|name| hash(name, seed))
-}
-
 /// The key under which a shape is known by an anchor. The hash itself is the fingerprint of a set with just that name.
 fn key_of(anchor: u64) -> u64 {
     // Anchors are small numbers, but a table needs their high bits.
     anchor.wrapping_mul(0x9e37_79b9_7f4a_7c15)
-}
-
-/// The lowest hashes of the names in ascending order, and then `u64::MAX`.
-fn lowest_hashes<'n, const COUNT: usize>(
-    names: impl Iterator<Item = Text<'n>>,
-    seed: HashSeed,
-) -> [u64; COUNT] {
-    let mut lowest = [u64::MAX; COUNT];
-    for name in names {
-        let mut higher = hash_of(&name, seed);
-        for place in &mut lowest {
-            (*place, higher) = (higher.min(*place), higher.max(*place));
-        }
-    }
-    lowest
 }
 
 /// Each name with its index in the shape. If the shape lacks it, the error is the index after that of the last name which was found.

@@ -1,8 +1,7 @@
 //! Creation of hashes from complete contents: a file, a payload or a single command.
 
-use foldhash::{HashSet, HashSetExt};
-
 use super::field_table::FieldTable;
+use super::name_hashes::NameHashes;
 use super::packed::Packed;
 use super::timed::Timed;
 use super::{Form, Hash, Rules};
@@ -108,25 +107,11 @@ pub(super) fn pack_distinct<'t>(
     rules: &mut Rules<'_>,
 ) -> Option<Packed> {
     let names = pairs.clone().map(|(name, _)| name);
+    let hashes = NameHashes::of(names.clone(), rules.seed);
     let shapes = rules.shapes.as_deref_mut();
-    let shape = shapes.and_then(|shapes| shapes.find(names.clone(), rules.seed));
+    let shape = shapes.and_then(|shapes| shapes.find(names.clone(), &hashes, rules.seed));
     let (packed, is_distinct) = Packed::of(pairs, bytes, shape);
-    (is_distinct || are_distinct(names)).then_some(packed)
-}
-
-fn are_distinct<'t>(mut names: impl ExactSizeIterator<Item = Text<'t>> + Clone) -> bool {
-    /// Number of names up to which comparing all pairs is cheaper than hashing.
-    const FEW_NAMES: usize = 5;
-    if names.len() > FEW_NAMES {
-        let mut seen = HashSet::with_capacity(names.len());
-        return names.all(|name| seen.insert(name));
-    }
-    while let Some(name) = names.next() {
-        if names.clone().any(|later| later == name) {
-            return false;
-        }
-    }
-    true
+    (is_distinct || hashes.prove_distinct(names)).then_some(packed)
 }
 
 /// Iterator over the names and values of a listpack.
