@@ -22,7 +22,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicI64, AtomicPtr, Ordering};
 
 use engine::keyspace::slabs;
-use engine::table::size_class::PAGE;
+use engine::table::size_class::{PAGE, size_class};
 use parking_lot::Mutex;
 use tikv_jemalloc_ctl::thread::ThreadLocal;
 use tikv_jemalloc_ctl::{epoch, raw, stats, thread};
@@ -30,6 +30,9 @@ use tikv_jemalloc_sys as jemalloc;
 
 /// Alignment of plain allocations: 1 << LG_QUANTUM.
 const PLAIN_ALIGN: usize = 8;
+
+/// Size in bytes up to which a block can't grow or shrink in place beyond its size class, as it shares its pages with others.
+const MOST_COPIED: usize = 2 * PAGE;
 
 /// Number of the arena that all threads share.
 const COMMON_ARENA: u32 = 0;
@@ -148,9 +151,36 @@ unsafe impl GlobalAlloc for Jemalloc {
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        if size.max(layout.size()) <= MOST_COPIED {
+            // SAFETY: the caller's promises are those of this function.
+            return unsafe { self.move_small(block, layout, size) };
+        }
         let flags = flags(layout) | arena_flag(size);
         // SAFETY: the caller passes a block of this allocator and a size above 0.
         unsafe { jemalloc::rallocx(block.cast::<c_void>(), size, flags).cast() }
+    }
+}
+
+impl Jemalloc {
+    /// Resizes a small block by way of the thread's cache. `rallocx` would first look the block up, which takes longer than the copy.
+    ///
+    /// # Safety
+    /// As for [`GlobalAlloc::realloc`].
+    #[inline]
+    unsafe fn move_small(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        // jemalloc's classes are these or coarser ones, and it frees a block by any size of its class.
+        if size_class(size) == size_class(layout.size()) {
+            return block;
+        }
+        // SAFETY: the new size is small and above 0. Two blocks that are in use don't overlap, and both have the copied bytes.
+        unsafe {
+            let moved = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));
+            if !moved.is_null() {
+                std::ptr::copy_nonoverlapping(block, moved, size.min(layout.size()));
+                self.dealloc(block, layout);
+            }
+            moved
+        }
     }
 }
 
@@ -510,6 +540,34 @@ mod tests {
     fn values_count_the_blocks_that_they_get() {
         for size in (1..20_000).chain((20_000..3_000_000).step_by(997)) {
             assert_eq!(block_bytes(size), block_size(size), "{size}");
+        }
+    }
+
+    #[test]
+    fn a_resized_block_keeps_its_bytes_and_has_the_size_of_a_new_one() {
+        let sizes = [1, 8, 9, 24, 65, 80, 81, PAGE, MOST_COPIED, MOST_COPIED + 1];
+        for (old, new) in sizes
+            .into_iter()
+            .flat_map(|old| sizes.map(|new| (old, new)))
+        {
+            let before = thread_allocated();
+            let mut bytes = Vec::from_iter((0..old).map(|at| at as u8));
+            bytes.truncate(new);
+            bytes.reserve_exact(new - bytes.len());
+            bytes.shrink_to(new);
+            assert_eq!(
+                thread_allocated() - before,
+                block_size(new) as i64,
+                "{old} to {new}"
+            );
+            assert!(
+                bytes
+                    .iter()
+                    .copied()
+                    .eq((0..old.min(new)).map(|at| at as u8))
+            );
+            drop(bytes);
+            assert_eq!(thread_allocated(), before, "{old} to {new}");
         }
     }
 
