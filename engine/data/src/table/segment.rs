@@ -491,7 +491,10 @@ impl<I: Item> Segment<I> {
         } else {
             self.home(hash)
         };
-        if place.bucket != home {
+        // A nearer item leaves the farthest one where it is.
+        if place.bucket != home
+            && (self.is_far(home) || place.bucket == self.bucket_after(home, self.reach(home)))
+        {
             self.shrink_reach(home, seed);
         }
         // SAFETY: the cell owned a live item, and `unplace` has overwritten it.
@@ -521,6 +524,11 @@ impl<I: Item> Segment<I> {
         pointer
     }
 
+    /// True if the distance of the farthest item of a home bucket is unknown.
+    fn is_far(&self, home: usize) -> bool {
+        self.buckets()[home].reach() == FAR
+    }
+
     /// Reduces the reach of a home bucket to what its items need. Otherwise insertions and removals would make it grow
     /// forever.
     fn shrink_reach(&mut self, home: usize, seed: HashSeed) {
@@ -528,6 +536,7 @@ impl<I: Item> Segment<I> {
             .rev()
             .find(|&distance| {
                 let (_, cells) = self.used(self.bucket_after(home, distance));
+                cells.iter().for_each(|cell| cell.prefetch_start());
                 // SAFETY: cells in use own live items, and `self` is borrowed.
                 cells
                     .iter()
