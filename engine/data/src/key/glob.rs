@@ -60,6 +60,9 @@ pub fn matches_counting(
                 if stars > MOST_STARS || !read(1) {
                     return false;
                 }
+                if at == pattern.len() {
+                    return true;
+                }
                 last_star = Some((at, seen, stars));
                 continue;
             }
@@ -80,13 +83,27 @@ pub fn matches_counting(
         let Some((behind_star, from, counted)) = last_star else {
             return false;
         };
-        (at, seen, stars) = (behind_star, from + 1, counted);
+        let passed = misfits(&pattern[behind_star..], &text[from + 1..], case);
+        if !read(passed) {
+            return false;
+        }
+        (at, seen, stars) = (behind_star, from + 1 + passed, counted);
         last_star = Some((at, seen, stars));
     }
     pattern[at..].iter().all(|byte| read(1) && *byte == b'*')
 }
 
+/// Number of bytes at the start of `text` at which no match of `pattern` can begin, as far as its first byte shows that.
+#[inline(always)]
+fn misfits(pattern: &[u8], text: &[u8], case: Case) -> usize {
+    match (pattern, case) {
+        ([] | [b'*' | b'?' | b'[' | b'\\', ..], _) | (_, Case::Ignore) => 0,
+        ([literal, ..], Case::Exact) => text.iter().take_while(|byte| *byte != literal).count(),
+    }
+}
+
 /// Matches `byte` against the first element of `pattern`, which is not a `*`. Also returns the length of the element.
+#[inline(always)]
 fn one(pattern: &[u8], byte: u8, case: Case) -> (bool, usize) {
     match pattern {
         [b'?', ..] => (true, 1),
