@@ -103,44 +103,54 @@ const LONG_BRACKETS: [[&str; 2]; 1] = [[
     "#include \"lzio.h\"\n#undef LUA_COMPAT_LSTR",
 ]];
 
-/// The files of which patched copies are compiled.
-const PATCHED: [&str; 5] = ["llex.c", "lstring.c", "lvm.c", "lgc.c", "lapi.c"];
+/// A change of `lvm.c`, so that the search for a field by its name needs no call.
+const FIELD_READS: [[&str; 2]; 1] = [[
+    "const TValue *res = luaH_get(h, key);",
+    "const TValue *res = ttisstring(key) ? luaH_getstr(h, rawtsvalue(key)) : luaH_get(h, key);",
+]];
+
+/// The start of the one file that is compiled. `luaconf.h` is read only once, so it has to define what any of Lua's files needs.
+/// `stdio.h` has to precede Lua's macro `getline`.
+const PRELUDE: &str = r#"
+#define loslib_c
+#include <stdio.h>
+#include "long_strings.h"
+#include "variables.h"
+"#;
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=long_strings.h");
     println!("cargo::rerun-if-changed=variables.h");
     let out = PathBuf::from(env::var("OUT_DIR")?);
     let source = find_source(&out.join("stock"))?;
-    let strings = patched(&source.join("lstring.c"), &[[STOCK_STEP, OUR_STEP]])?;
-    fs::write(
-        out.join("lstring.c"),
-        format!("#include \"long_strings.h\"\n{strings}"),
-    )?;
-    let lexer = patched(&source.join("llex.c"), &LONG_BRACKETS)?;
-    fs::write(out.join("llex.c"), lexer)?;
-    for (name, changes) in [
-        (
-            "lvm.c",
-            [&HOOK_CHECK[..], &INSTRUCTION_WRITES, &COLLATION].concat(),
-        ),
-        ("lgc.c", [COLLECTOR_PACE, LIBRARY_MARKS].concat()),
-        ("lapi.c", NATIVE_WRITES.to_vec()),
-    ] {
-        let text = patched(&source.join(name), &changes)?;
-        fs::write(out.join(name), format!("#include \"variables.h\"\n{text}"))?;
+    // Within one file the compiler inlines the small functions for tables, strings and memory into the interpreter.
+    let mut whole = String::from(PRELUDE);
+    for file in files_in(&source, "c")? {
+        let changes = match file.file_name().and_then(|name| name.to_str()) {
+            Some("lapi.c") => NATIVE_WRITES.to_vec(),
+            Some("lgc.c") => [COLLECTOR_PACE, LIBRARY_MARKS].concat(),
+            Some("llex.c") => LONG_BRACKETS.to_vec(),
+            Some("lstring.c") => vec![[STOCK_STEP, OUR_STEP]],
+            Some("lvm.c") => [
+                &HOOK_CHECK[..],
+                &INSTRUCTION_WRITES,
+                &FIELD_READS,
+                &COLLATION,
+            ]
+            .concat(),
+            _ => Vec::new(),
+        };
+        whole += &patched(&file, &changes)?;
     }
+    fs::write(out.join("whole.c"), whole)?;
 
     let mut build = cc::Build::new();
     if env::var_os("CARGO_CFG_DEBUG_ASSERTIONS").is_some() {
         build.define("LUA_USE_APICHECK", None).opt_level(2);
     }
     build
-        .files(
-            files_in(&source, "c")?
-                .iter()
-                .filter(|file| !PATCHED.iter().any(|name| file.ends_with(name))),
-        )
-        .files(PATCHED.map(|name| out.join(name)))
+        .file(out.join("whole.c"))
+        .flag_if_supported("-fno-semantic-interposition")
         .includes([&source, Path::new(".")])
         .define("LUA_USE_LINUX", None)
         .warnings(false)
