@@ -162,20 +162,27 @@ impl Machine {
         if self.follow_changes(libraries) && self.is_shared {
             self.collect_all();
         }
-        let name = name.to_ascii_lowercase();
-        let loaded = self.loaded.functions.get(&name);
+        let lower_case;
+        let name = match name.iter().any(u8::is_ascii_uppercase) {
+            true => {
+                lower_case = name.to_ascii_lowercase();
+                &lower_case
+            }
+            false => name,
+        };
+        let loaded = self.loaded.functions.get(name);
         if let Some(found) = loaded
             && let Some(flags) = found.flags
         {
             self.loaded.called = Some(found.library.clone());
             return Ok((found.callback, flags));
         }
-        let (library, function) = libraries.find(&name).ok_or(NO_FUNCTION)?;
+        let (library, function) = libraries.find(name).ok_or(NO_FUNCTION)?;
         if loaded.is_none() {
             self.on_call_stack(|machine| machine.load_library(&library))
                 .map_err(|why| CommandError::with(format!("ERR {why}")))?;
         }
-        let found = self.loaded.functions.get_mut(&name).ok_or(NO_FUNCTION)?;
+        let found = self.loaded.functions.get_mut(name).ok_or(NO_FUNCTION)?;
         found.flags = Some(function.flags);
         self.loaded.called = Some(found.library.clone());
         Ok((found.callback, function.flags))

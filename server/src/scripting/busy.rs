@@ -65,9 +65,7 @@ pub enum Killed {
 /// The slow function that FUNCTION STATS reports.
 #[derive(Clone)]
 pub struct RunningFunction {
-    /// The function's name.
-    pub name: Vec<u8>,
-    /// Arguments of the command.
+    /// Arguments of the command, of which the second is the function's name.
     pub words: OwnedArgs,
     /// Start of the function.
     pub began: Instant,

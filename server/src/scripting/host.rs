@@ -2,7 +2,7 @@
 //!
 //! Invariant: commands that scripts may not run are refused before they have any effect.
 
-use super::busy::{Origin, RunningFunction, SlowId};
+use super::busy::{Origin, SlowId};
 use super::gates::ScriptCall;
 use super::learned_keys::KeyRecorder;
 use super::permissions::Permissions;
@@ -13,7 +13,7 @@ use crate::monitoring::monitor::Observers;
 use crate::sessions::database_number::database_number;
 use crate::sessions::gates::pass_script_gates;
 use config::identity::redis_version;
-use engine::command::args::Args;
+use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::head::Undo;
 use engine::command::id::Known;
@@ -70,8 +70,8 @@ pub(super) struct RunContext {
     pub flags: ScriptFlags,
     /// Script or function.
     pub origin: Origin,
-    /// The running function, as FUNCTION STATS reports it.
-    pub command: Option<RunningFunction>,
+    /// The words of FCALL, for FUNCTION STATS. None for a script.
+    pub command: Option<OwnedArgs>,
     /// True if the script may also call commands marked `noscript`.
     pub calls_all: bool,
     /// True if the script may only call commands that read.

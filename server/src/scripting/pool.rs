@@ -4,7 +4,7 @@
 //! shards, see `crate::scripting::cross_shard`. Both take machines from the same pool; a machine is missing there while a script runs or
 //! is suspended on it.
 
-use super::busy::{Kill, RunningFunction};
+use super::busy::Kill;
 use super::cache::Retention;
 use super::declared::{names_function, names_script};
 use super::digests::Digests;
@@ -34,7 +34,6 @@ use lua::{
     Entry, Invocation, Library, LuaRef, Machine, Pause, Running, Script, ScriptFlags, Sha,
     SharedJsonSettings, Turn,
 };
-use runtime::clock::Instant;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -475,7 +474,10 @@ impl Pool {
             permissions,
             flags,
             origin: wanted.origin(),
-            command: wanted.shown(start.args),
+            command: wanted
+                .function
+                .is_some()
+                .then(|| OwnedArgs::copy(&start.args)),
             calls_all: self.process.scripting.may_call_all.load(Ordering::Relaxed),
             is_read_only: wanted.is_read_only || flags.contains(ScriptFlags::NO_WRITES),
             restrictions,
@@ -670,16 +672,6 @@ impl Wanted {
             Some(_) => Origin::Function,
             None => Origin::Script,
         }
-    }
-
-    /// Description of a function for FUNCTION STATS, shown if it becomes slow.
-    fn shown(&self, args: Args<'_>) -> Option<RunningFunction> {
-        let name = self.function.clone()?;
-        Some(RunningFunction {
-            name,
-            words: OwnedArgs::copy(&args),
-            began: Instant::now(),
-        })
     }
 
     fn of(start: Start<'_>, digests: &mut Digests) -> Result<Wanted, CommandError> {

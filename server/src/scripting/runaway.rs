@@ -1,6 +1,6 @@
 //! Decides whether a suspended script is slow or has to end, and tells the operator.
 
-use super::busy::{Busy, Kill, SlowScript};
+use super::busy::{Busy, Kill, RunningFunction, SlowScript};
 use super::host::{RunContext, uptime};
 use super::traces::Traces;
 use config::topic::scripting::Scripting;
@@ -129,7 +129,12 @@ impl RunContext {
         }
         if self.slow.is_none() && is_slow {
             let script = self.describe(sha);
-            self.slow = Some(busy.add(script.clone(), self.command.clone()));
+            let began = script.began;
+            let function = self
+                .command
+                .clone()
+                .map(|words| RunningFunction { words, began });
+            self.slow = Some(busy.add(script.clone(), function));
             // Only now does the advice work.
             traces.warn(script.client, ScriptWarning::slow(&script));
         }
@@ -174,7 +179,7 @@ impl RunContext {
 
     pub(super) fn describe(&self, sha: Sha) -> SlowScript {
         let name = match &self.command {
-            Some(function) => String::from_utf8_lossy(&function.name),
+            Some(words) => String::from_utf8_lossy(words.as_args().at(1)),
             None => String::from_utf8_lossy(sha.as_bytes()),
         };
         SlowScript {

@@ -267,7 +267,7 @@ fn write_stats(scripting: &crate::scripting::SharedScripting, reply: &mut ReplyW
         Some(running) => {
             reply.map(3);
             reply.bulk(b"name");
-            reply.bulk(&running.name);
+            reply.bulk(running.words.as_args().at(1));
             reply.bulk(b"command");
             let words = running.words.as_args();
             reply.array(words.len());
