@@ -11,7 +11,7 @@ use engine::command::args::Args;
 type Write = fn(&Report, &mut Text);
 
 /// Arguments of INFO that include a section without naming it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Shown {
     /// None, `default`, `all` and `everything`.
     Default,
@@ -24,6 +24,13 @@ enum Shown {
     /// None of them.
     ByName,
 }
+
+/// The arguments that select groups of sections.
+const GROUPS: [(&str, Shown); 3] = [
+    ("default", Shown::Default),
+    ("all", Shown::All),
+    ("everything", Shown::Everything),
+];
 
 /// The figures that each core has to collect for a report. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -164,23 +171,21 @@ pub struct Wanted {
 impl Wanted {
     /// Reads the arguments of INFO. Without arguments `default` is selected; unknown names select nothing.
     pub fn read(args: &Args<'_>, audience: Audience) -> Self {
-        let names = args.skip(1);
-        let has = |title: &str| {
-            let mut names = names.iter();
-            names.any(|name| name.eq_ignore_ascii_case(title.as_bytes()))
-        };
-        let group = if has("everything") {
-            Some(Shown::Everything)
-        } else if has("all") {
-            Some(Shown::All)
-        } else {
-            (has("default") || names.is_empty()).then_some(Shown::Default)
-        };
-        let all = SECTIONS.iter().chain(SENTINEL_SECTIONS);
-        let titles = all.map(|section| section.title);
-        let named = titles.filter(|title| has(title) || *title == "Modules" && has("module_list"));
+        let (mut titles, mut group) = (Vec::new(), (args.len() == 1).then_some(Shown::Default));
+        for name in args.skip(1).iter() {
+            let is = |title: &str| name.eq_ignore_ascii_case(title.as_bytes());
+            let mut groups = GROUPS.iter().filter(|(word, _)| is(word));
+            group = group.max(groups.next().map(|(_, shown)| *shown));
+            let mut all = SECTIONS
+                .iter()
+                .chain(SENTINEL_SECTIONS)
+                .map(|section| section.title);
+            let title = all.find(|title| is(title));
+            let title = title.or(is("module_list").then_some("Modules"));
+            titles.extend(title.filter(|title| !titles.contains(title)));
+        }
         Wanted {
-            titles: named.collect(),
+            titles,
             group,
             audience,
         }
