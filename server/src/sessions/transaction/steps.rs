@@ -21,9 +21,10 @@ use crate::core::context::CoreContext;
 use crate::replication::refusals::{NO_WRITES, is_read_only};
 use crate::sessions::Connection;
 use crate::sessions::dispatch::next_request;
+use crate::sessions::gates::flags::may_write;
 use crate::sessions::turns::{begin_administration, end_administration, end_isolation, isolate};
 use engine::command::error::CommandError;
-use engine::command::flags::{Acl, Flags};
+use engine::command::flags::Flags;
 use engine::order::core::{Request, Watching};
 use runtime::net::ConnId;
 
@@ -130,15 +131,12 @@ impl ServerCore {
         }
         for queued in commands {
             let row = queued.prepared.command.row;
-            let is_script = row.acl.contains(Acl::SCRIPTING) && !is_session(queued);
-            if row.flags.contains(Flags::WRITE) {
-                queued.refusal = Some(if is_replica {
-                    CommandError::new(NO_WRITES)
-                } else {
-                    PAUSED
-                });
-            } else if is_script && !is_replica && !row.flags.contains(Flags::READONLY) {
-                // A script checks the role itself, but not the pause.
+            if is_replica {
+                // A script checks the role itself.
+                if row.flags.contains(Flags::WRITE) {
+                    queued.refusal = Some(CommandError::new(NO_WRITES));
+                }
+            } else if may_write(context, queued.command, &queued.args.as_args()) {
                 queued.refusal = Some(PAUSED);
             }
         }
