@@ -1,11 +1,12 @@
 //! Batches of undecoded keys, which the loader sends to the shards.
 
 use engine::key::partition::Partition;
+use engine::keyspace::key::Key;
 use engine::search::schema::Catalog;
-use engine::shard::Shard;
-use engine::shard::access;
+use engine::shard::{DbIndex, Shard, access};
 use engine::time::UnixMillis;
 use engine::value::Value;
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::load_fault::LoadFault;
@@ -171,6 +172,14 @@ impl Batch {
     /// True if the batch should be sent.
     pub fn is_full(&self) -> bool {
         self.bytes.len() >= FULL_BYTES || self.keys.len() >= FULL_KEYS
+    }
+
+    /// Prefetches the places in `shard` of the keys with these indices.
+    pub fn prefetch(&self, indices: Range<usize>, shard: &Shard) {
+        shard.prefetch(self.keys[indices].iter().map(|item| {
+            let key = Key::new(&self.bytes[item.start..item.key_end], shard.seed());
+            (DbIndex(item.db), key.into())
+        }));
     }
 
     /// Decodes a key and stores it in `shard`, unless it has expired at `due_by`.

@@ -86,6 +86,7 @@ impl CoreSnapshots {
         let last = decoding.batch.len().min(decoding.next + AT_ONCE);
         let mut decode = |shard: &mut Shard| {
             decoding.batch.load_indexes(shard)?;
+            decoding.batch.prefetch(decoding.next..last, shard);
             for index in decoding.next..last {
                 let batch = &mut decoding.batch;
                 let loaded = batch.load(index, shard, now, due_by, duplicates);
