@@ -324,7 +324,11 @@ fn gather_at_once(
 
 /// Runs all steps of the task that the first key has given, if there is one. An error takes its place.
 #[inline]
-fn finish_gathered_task(payloads: &mut [Payload], context: &mut ShardContext<'_>, args: &Args<'_>) {
+pub(crate) fn finish_gathered_task(
+    payloads: &mut [Payload],
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+) {
     if let [Payload::Task(task), others @ ..] = payloads {
         task.take_gathered(others);
         if let Err(error) = run_at_once(&mut **task, context, args, &mut Vec::new()) {

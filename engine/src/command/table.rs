@@ -35,6 +35,8 @@ pub struct Registered {
     pub(crate) wide: Option<CommandId>,
     /// Index of its first key among the words; beyond all words if that is not fixed.
     pub(crate) first_key_index: usize,
+    /// True if it may use keys besides that one, and does not prefetch them itself.
+    pub has_further_keys: bool,
     /// The numbers of words with which the name alone selects this command. Empty for containers and their subcommands.
     word_counts: Range<usize>,
     /// `name`, or `parent|name`.
@@ -307,6 +309,7 @@ impl CommandTable {
                 Some(Begin::Index(index)) => index,
                 _ => usize::MAX,
             },
+            has_further_keys: command.run.steps().is_some() || matches!(command.run, Run::Script),
             word_counts: match command.arity {
                 _ if parent.is_some() || command.is_container() => 0..0,
                 Arity::Exactly(count) => count..count + 1,

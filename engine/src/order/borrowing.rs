@@ -75,8 +75,18 @@ pub enum Intake {
     /// Up to the next request for locks, as its transactions are delivered. One after the other they cost less than queued
     /// behind each other's locks.
     UntilLocks,
+    /// None before a loan was tried, in which the next command can run directly.
+    AwaitsLoan,
     /// None before the collected requests have left.
     Stopped,
+}
+
+impl Intake {
+    /// True if no command may be submitted now.
+    #[inline]
+    pub fn is_stopped(self) -> bool {
+        matches!(self, Intake::AwaitsLoan | Intake::Stopped)
+    }
 }
 
 /// Recent duration of the scripts that a core has sent to shards. Long ones are worth a wake-up, as shards run them in parallel.
@@ -115,7 +125,7 @@ impl ScriptTimes {
         self.has_repeat = false;
     }
 
-    fn are_long(&self) -> bool {
+    pub(super) fn are_long(&self) -> bool {
         self.has_repeat || self.usual >= self.long
     }
 }
@@ -140,6 +150,9 @@ impl Core {
     /// Sets that pace. A request for locks stops [`Intake::UntilLocks`].
     pub fn set_intake(&mut self, intake: Intake) {
         self.intake = intake;
+        if intake == Intake::Batches {
+            self.loan_wait = None;
+        }
     }
 
     /// True if a transaction will keep its locks beyond the next delivery. New ones would only queue behind it.
@@ -224,7 +237,7 @@ impl Core {
     }
 
     #[inline]
-    fn take_returns_for(&mut self, sender: ShardId, answers: &mut VecDeque<Box<Block>>) {
+    pub(super) fn take_returns_for(&mut self, sender: ShardId, answers: &mut VecDeque<Box<Block>>) {
         if !self.returns.is_empty() {
             let for_sender = self.returns.extract_if(.., |(to, _)| *to == sender);
             answers.extend(for_sender.map(|(_, block)| block));

@@ -140,6 +140,7 @@ impl Core {
             locked: Vec::new(),
             waiter: None,
             meets_waiters: false,
+            is_tracked: false,
             settles: false,
             outcome: None,
         })

@@ -16,6 +16,7 @@ use hashbrown::HashMap;
 use super::CoreSet;
 use super::block::{Answer, Block, Client, OpKind, PUT_OFF, ReplyTo, TransactionId};
 use super::borrowing::{Intake, ScriptTimes};
+use super::direct::LoanWait;
 use super::link_directory::LinkDirectory;
 use super::links::Announcements;
 use super::participant::Participant;
@@ -148,6 +149,8 @@ pub struct Core {
     pub(super) local_answers: VecDeque<Box<Block>>,
     pub(super) script_times: ScriptTimes,
     pub(super) intake: Intake,
+    /// Set while commands [wait for a loan](Core::await_loan) without getting one.
+    pub(super) loan_wait: Option<LoanWait>,
     pub(super) transactions: HashMap<TransactionId, Box<Transaction>, foldhash::fast::RandomState>,
     pub(super) scattered: ScatteredTable,
     /// The commands of this core's clients that run in steps.
@@ -191,6 +194,7 @@ impl Core {
             local_answers: VecDeque::new(),
             script_times: ScriptTimes::default(),
             intake: Intake::default(),
+            loan_wait: None,
             transactions: HashMap::default(),
             scattered: ScatteredTable::default(),
             tasks: Default::default(),

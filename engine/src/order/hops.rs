@@ -137,10 +137,18 @@ impl Core {
         only: Option<ShardId>,
         reply_to: impl Fn(u32) -> ReplyTo,
     ) -> usize {
+        let seed = self.shard_ref().seed();
         let mut send = |shard: ShardId, part| {
             let is_wanted = only.is_none_or(|only| only == shard);
             if is_wanted {
                 let (block, to) = (&mut self.requests[shard], reply_to(part));
+                if let Some(key) = table().registered(parts.command).first_key(&parts.args) {
+                    block.add_entry(Entry::of_key(
+                        parts.command,
+                        parts.db,
+                        Key::new(key, seed).into(),
+                    ));
+                }
                 block.push_args(parts.kind, parts.db, parts.caller, to, &parts.args);
             }
             usize::from(is_wanted)
@@ -216,6 +224,7 @@ impl Core {
             "all locks are asked for in one flush"
         );
         debug_assert!(shards.is_sorted(), "each shard is asked once");
+        self.loan_wait = None;
         if self.intake == Intake::UntilLocks {
             self.intake = Intake::Stopped;
         }
@@ -329,12 +338,14 @@ impl Core {
     }
 
     /// Sends the decisions about a unit's keys. A script may run its next command directly on a shard, so it waits for
-    /// the answers. So does every transaction if clients wait for the log, or if its events have to be on their way before its reply.
+    /// the answers. So does every transaction if clients wait for the log, or if its events or invalidations have to be on
+    /// their way before its reply.
     pub(super) fn send_applies(&mut self, transaction: &mut Transaction, index: usize) {
         let (caller, number) = (transaction.caller_of(index), transaction.number(index));
         let id = transaction.id;
         let is_awaited = transaction.is_exclusive
             || transaction.has_task
+            || transaction.is_tracked
             || !transaction.units[index].registrations.is_empty()
             || self.participant.shard.log.is_awaited
             || self.publishes_events();

@@ -12,6 +12,7 @@ mod cold;
 mod coordinator;
 pub mod core;
 mod core_set;
+pub mod direct;
 pub mod exclusive;
 mod frozen_time;
 mod growth;

@@ -7,6 +7,7 @@ use super::block::{Block, Client, OpKind, ReplyTo};
 use super::borrowing::LoanRole;
 use super::cold::{MANY_VALUES, READ_FIRST};
 use super::core::{Core, Queued, Request, Submitted};
+use super::direct::Lenders;
 use super::lock_table::{Candidates, Holder, QueuePosition};
 use super::participant::{OpContext, Participant};
 use super::script::{Needs, Reach, ScriptResult, ScriptShard, Start};
@@ -225,6 +226,7 @@ impl Core {
         request: Request,
         command: CommandId,
         args: &Args<'_>,
+        lenders: Option<&mut Lenders<'_>>,
         out: &mut Vec<u8>,
     ) -> Submitted {
         let row = table().row(command);
@@ -237,18 +239,24 @@ impl Core {
             return Submitted::NeedsKeyLocks;
         }
         let (kind, reply_to) = (OpKind::Script(command), ReplyTo::Client(request.client));
-        if self.must_send(shard, request, row, args) {
-            self.requests.begin();
-            self.requests[shard].push_args(kind, request.db, request.caller, reply_to, args);
-            return Submitted::PendingAlone;
-        }
-        self.begin_own();
         let script = Start {
             command,
             args: *args,
             db: request.db,
             caller: request.caller,
         };
+        if self.must_send(shard, request, row, args) {
+            if let Some(lenders) = lenders
+                && let Some(submitted) =
+                    self.run_script_directly(lenders, &request, (script, shard), out)
+            {
+                return submitted;
+            }
+            self.requests.begin();
+            self.requests[shard].push_args(kind, request.db, request.caller, reply_to, args);
+            return Submitted::PendingAlone;
+        }
+        self.begin_own();
         let turn = OpContext::new(self.me(), request.now, self.shard_ref());
         let block = || Block::of_script(script, reply_to);
         match self.participant.run_script(script, turn, out, block) {
@@ -342,7 +350,7 @@ impl Block {
     }
 
     /// A block for the later answer of a script.
-    fn of_script(script: Start<'_>, reply_to: ReplyTo) -> Block {
+    pub(super) fn of_script(script: Start<'_>, reply_to: ReplyTo) -> Block {
         let (mut block, kind) = (Block::default(), OpKind::Script(script.command));
         block.is_split = true;
         block.push_args(kind, script.db, script.caller, reply_to, &script.args);

@@ -2,6 +2,7 @@
 //! Prefetching, the gates, routing and the handler all use them, also on another core.
 
 use crate::command::args::Args;
+use crate::command::execute::key_positions;
 use crate::command::table::{CommandId, Registered};
 use crate::keyspace::key::{HashSeed, Key};
 use crate::shard::DbIndex;
@@ -33,6 +34,23 @@ impl Prepared {
         let mut entry = Entry::of_key(self.command.id, db, self.key?);
         entry.words = words as u8;
         (words <= self.command.max_keyed_words).then_some(entry)
+    }
+
+    /// The next few keys after [`Prepared::key`], for prefetching.
+    pub fn further_keys(&self, args: Args<'_>, seed: HashSeed) -> impl Iterator<Item = KeyHash> {
+        const MOST: usize = 8;
+        let specs = if self.command.has_further_keys {
+            self.command.row.keys
+        } else {
+            &[]
+        };
+        let first = self.command.first_key_index;
+        let further = key_positions(specs, &args)
+            .into_iter()
+            .filter(move |at| *at != first);
+        further
+            .take(MOST)
+            .map(move |at| Key::new(args.at(at), seed).into())
     }
 
     /// The first key, for the handler.

@@ -123,7 +123,8 @@ impl Core {
         }
         if is_linked {
             run.request.client.place = command.index() as u32;
-            let submitted = self.submit_sharing(run.request, &prepared, args, &mut Vec::new());
+            let submitted =
+                self.submit_sharing(run.request, &prepared, args, None, &mut Vec::new());
             return debug_assert_eq!(submitted, Submitted::Pending, "it must travel");
         }
         let entry = prepared

@@ -137,6 +137,14 @@ impl ScatteredTable {
         self.reply.clear();
     }
 
+    /// Takes the buffer [`ScatteredTable::reply`] back, unless it is large.
+    pub(super) fn keep_reply(&mut self, mut buffer: Vec<u8>) {
+        if buffer.capacity() < LARGE {
+            buffer.clear();
+            self.reply = buffer;
+        }
+    }
+
     fn recycle(&mut self, mut memory: Memory) {
         memory.replies.iter_mut().for_each(Vec::clear);
         self.spare.keep(memory);

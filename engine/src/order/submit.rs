@@ -3,10 +3,11 @@
 use super::block::ReplyTo;
 use super::cold::needs_cold;
 use super::core::{Core, Request, Submitted, answer_error};
+use super::direct::Lenders;
 use super::plan::{Plan, placed_keys, plan_on};
 use super::prepared::Prepared;
 use super::stamp::ShardId;
-use super::transaction::Unit;
+use super::transaction::{Unit, join_parts};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::execute::execute_in;
 use crate::command::flags::Flags;
@@ -28,7 +29,7 @@ impl Core {
         out: &mut Vec<u8>,
     ) -> Submitted {
         let prepared = Prepared::new(table().registered(command), args, self.shard_ref().seed());
-        let submitted = self.submit_sharing(request, &prepared, args, out);
+        let submitted = self.submit_sharing(request, &prepared, args, None, out);
         if let Some(string) = self.take_shared_reply() {
             ReplyWriter::new(out, Protocol::Resp2).bulk(&string);
         }
@@ -43,19 +44,20 @@ impl Core {
     }
 
     /// As [`Core::submit`], but a large string is not copied to `out`. After [`Submitted::Done`] the caller has to call
-    /// [`Core::take_shared_reply`].
+    /// [`Core::take_shared_reply`]. With `lenders` the command may run [directly](super::direct) on their shards.
     #[inline(never)]
     pub fn submit_sharing(
         &mut self,
         request: Request,
         prepared: &Prepared,
         args: &Args<'_>,
+        lenders: Option<&mut Lenders<'_>>,
         out: &mut Vec<u8>,
     ) -> Submitted {
         let (command, row) = (prepared.command.id, prepared.command.row);
         match row.run {
             Run::Task(begin) => return self.submit_task(request, command, begin, args, out),
-            Run::Script => return self.submit_script(request, command, args, out),
+            Run::Script => return self.submit_script(request, command, args, lenders, out),
             Run::Publish(_) => return self.submit_to(self.me(), request, prepared, args, out),
             _ => {}
         }
@@ -69,7 +71,12 @@ impl Core {
             Ok(plan) => plan,
             Err(error) => return answer_error(&error, out),
         };
-        if matches!(row.run, Run::Blocking(_)) && timeout(row, args) != Timeout::None {
+        if let Some(lenders) = lenders
+            && self.run_directly(lenders, &request, (prepared, args), &plan, out)
+        {
+            return Submitted::Done;
+        }
+        if may_block(row, args) {
             return self.submit_blocking(request, command, args, plan, out);
         }
         match plan {
@@ -79,9 +86,25 @@ impl Core {
             }
             plan if self.is_linked(row, args) => self.begin_single(request, command, args, plan),
             Plan::One(shard) => self.submit_to(shard, request, prepared, args, out),
+            Plan::Everywhere if self.reads_all_here(request, row, args) => {
+                let mut part = std::mem::take(&mut self.scattered.reply);
+                self.run_now(request, row, args, &mut part);
+                join_parts(row, &plan, std::slice::from_ref(&part), request.caller, out);
+                self.scattered.keep_reply(part);
+                Submitted::Done
+            }
             Plan::Split(_) | Plan::Everywhere => self.scatter(request, command, args, plan),
             Plan::Steps(_) => self.begin_single(request, command, args, plan),
         }
+    }
+
+    /// True if a command for every shard only reads, and this is the only one, and free.
+    fn reads_all_here(&self, request: Request, row: &Command, args: &Args<'_>) -> bool {
+        row.flags.contains(Flags::READONLY)
+            && self.placement.shards() == 1
+            && self.shard_ref().tier.is_none()
+            && self.participant.is_unhindered()
+            && self.runs_at_once(ShardId(0), request, row, args)
     }
 
     /// Begins a command for one shard that may have to run in steps.
@@ -213,10 +236,8 @@ impl Core {
     }
 }
 
-/// The maximum time for which a command blocks. The plan has checked the timeout argument already.
-fn timeout(row: &Command, args: &Args<'_>) -> Timeout {
-    match row.run {
-        Run::Blocking(waits) => (waits.timeout)(args).unwrap_or(Timeout::None),
-        _ => Timeout::None,
-    }
+/// True if a command blocks when it finds nothing. The plan has checked the timeout argument already.
+#[inline]
+pub(super) fn may_block(row: &Command, args: &Args<'_>) -> bool {
+    matches!(row.run, Run::Blocking(waits) if (waits.timeout)(args).is_ok_and(|it| it != Timeout::None))
 }

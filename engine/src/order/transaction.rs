@@ -394,6 +394,8 @@ pub(super) struct Transaction {
     pub waiter: Option<WaiterId>,
     /// True if a locked shard has blocked clients that need several shards.
     pub meets_waiters: bool,
+    /// True if a locked shard has keys that clients cache.
+    pub is_tracked: bool,
     /// True if the reply of a script has to wait for its commit on all shards.
     pub settles: bool,
     /// The outcome, while it is held back.
@@ -423,6 +425,7 @@ impl Transaction {
         {
             self.lifetime_start = self.lifetime_start.max(lifetime_start);
             self.take_time_of_grant(now, watched_until);
+            self.is_tracked |= is_tracked;
             // The invalidations of a script are sent when it commits, and must not follow its reply.
             self.settles |= self.is_undoable && (is_tracked || self.caller.tracks);
         }

@@ -52,8 +52,8 @@ pub struct Peers<T> {
 struct Seat<T> {
     place: Mutex<Lendable<T>>,
     waker: Waker,
-    /// True if a borrower has waited in vain for the end of the current tick.
-    is_slow: AtomicBool,
+    /// True if no borrower waits for the end of the current tick: one has waited in vain, or it is the owner's turn to borrow.
+    is_left_alone: AtomicBool,
 }
 
 struct Lendable<T> {
@@ -78,7 +78,7 @@ impl<T: CoreTask> Peers<T> {
                 is_resting: false,
             }),
             waker: waker.clone(),
-            is_slow: AtomicBool::new(false),
+            is_left_alone: AtomicBool::new(false),
         };
         Peers {
             seats: wakers.iter().map(seat).collect(),
@@ -102,12 +102,12 @@ impl<T: CoreTask> Peers<T> {
 
     #[cold]
     fn wait_for<'a>(&self, seat: &'a Seat<T>) -> Option<MutexGuard<'a, Lendable<T>>> {
-        if seat.is_slow.load(Ordering::Relaxed) {
+        if seat.is_left_alone.load(Ordering::Relaxed) {
             return None;
         }
         let _only = self.waiting.try_lock()?;
         let place = thread::lock_within(&seat.place, TIMEOUT);
-        seat.is_slow.store(place.is_none(), Ordering::Relaxed);
+        seat.is_left_alone.store(place.is_none(), Ordering::Relaxed);
         place
     }
 }
@@ -154,6 +154,12 @@ impl<T: CoreTask> Lent<'_, T> {
             .expect("only a present task is lent")
     }
 
+    /// Lets nobody wait for the owner's next tick, in which it wants to borrow. Otherwise this borrower, which is awake, would
+    /// always be the first to wait.
+    pub fn yield_next_turn(&self) {
+        self.seat.is_left_alone.store(true, Ordering::Relaxed);
+    }
+
     /// Returns the task to its owner, which is woken if it `has_work`.
     pub fn give_back(self, has_work: bool) {
         // The state that a tick touches has come from the cache of its owner, and will return there.
@@ -195,7 +201,7 @@ impl<'a, T> Owner<'a, T> {
         if let Some(mut place) = self.held.take() {
             place.allocated = allocator::thread_allocated();
             place.is_resting = is_resting;
-            self.seat.is_slow.store(false, Ordering::Relaxed);
+            self.seat.is_left_alone.store(false, Ordering::Relaxed);
             MutexGuard::unlock_fair(place);
         }
     }
@@ -282,9 +288,9 @@ mod tests {
     fn a_slow_tick_is_waited_for_once() {
         let peers = Peers::new(&[Waker::new().unwrap()]);
         let mut owner = Owner::new(&peers, CORE, Idle);
-        let is_slow = || peers.seats[0].is_slow.load(Ordering::Relaxed);
-        assert!(peers.borrow(CORE, Taking::Any).is_none() && is_slow());
+        let is_left_alone = || peers.seats[0].is_left_alone.load(Ordering::Relaxed);
+        assert!(peers.borrow(CORE, Taking::Any).is_none() && is_left_alone());
         owner.lend(false);
-        assert!(!is_slow());
+        assert!(!is_left_alone());
     }
 }

@@ -12,6 +12,7 @@ use crate::scripting::trace_report::publish_script_traces;
 use crate::tracking::invalidation::notify_readers;
 use engine::order::block::{Op, OpKind};
 use engine::order::borrowing::{Borrowed, Errand, Intake, LoanRole};
+use engine::order::direct::Lenders;
 use engine::order::{ShardId, Tag};
 use engine::time::SteadyMillis;
 
@@ -44,7 +45,7 @@ pub(crate) fn errand(context: &CoreContext) -> Option<Errand> {
 
 /// True if a request other than a block waits for the flush, such as an invalidation or a line for MONITOR. Lenders flush
 /// before their borrower, so the effects of a delivered command would overtake it.
-fn has_message(context: &CoreContext) -> bool {
+pub(crate) fn has_message(context: &CoreContext) -> bool {
     let mut mail = context.outgoing.mail.iter();
     mail.any(|(_, mail)| matches!(mail, Mail::Request(_)))
 }
@@ -57,7 +58,22 @@ pub(crate) fn has_published(context: &CoreContext) -> bool {
 
 /// True if the requests of `core` are worth the wait for busy cores. `recent` is the number of hops in its last loan.
 pub(crate) fn is_urgent(core: &ServerCore, recent: usize) -> bool {
-    core.context.engine.open_transactions() + recent >= MANY_TRANSACTIONS || needs_all_locks(core)
+    let context = &core.context;
+    let transactions = context.engine.open_transactions() + recent + stopped_commands(context);
+    transactions >= MANY_TRANSACTIONS || needs_all_locks(core)
+}
+
+/// About the number of commands that wait for the intake. They would run directly during a loan.
+fn stopped_commands(context: &CoreContext) -> usize {
+    const USUAL_COMMAND_BYTES: usize = 64;
+    if !context.engine.intake().is_stopped() {
+        return 0;
+    }
+    let ready = context.outgoing.ready.iter().take(MANY_TRANSACTIONS);
+    let clients = ready.filter_map(|conn| context.connections.get(*conn));
+    clients
+        .map(|client| client.input.buffered().len().div_ceil(USUAL_COMMAND_BYTES))
+        .sum()
 }
 
 /// True if a script or long transaction of this core holds all locks, or waits for them.
@@ -103,7 +119,9 @@ pub(crate) fn deliver(core: &mut ServerCore, errand: Errand, borrowed: &mut dyn 
 pub(crate) fn resume(core: &mut ServerCore, borrowed: &mut dyn Borrowed, takes_commands: bool) {
     resume_cross_shard_runs(core, borrowed);
     if takes_commands && !core.context.engine.has_further_hops() && !has_message(&core.context) {
-        core.serve_ready();
+        let mut lenders = Lenders::new(borrowed, &mut core.context.engine);
+        core.serve_ready(Some(&mut lenders));
+        core.context.statistics.counts.direct_commands += lenders.commands;
     }
     core.take_own_answers();
     core.take_finished();
@@ -159,11 +177,20 @@ pub(crate) fn answer_log_questions(
         .retain(|(to, mail)| !(matches!(mail, Mail::Request(Request::TellLog)) && answer(*to)));
 }
 
-/// Notes that the collected requests leave as messages. If a request for locks is among them, so will the next ones.
+/// Notes that the collected requests leave as messages. If a request for locks is among them, so will the next ones. Only many commands
+/// are worth another attempt at their loan.
 #[inline]
 pub(super) fn note_flush(context: &mut CoreContext) {
-    if context.engine.intake() == Intake::Stopped {
-        context.engine.set_intake(Intake::Batches);
+    let intake = context.engine.intake();
+    if intake.is_stopped() {
+        let tries_again =
+            intake == Intake::AwaitsLoan && stopped_commands(context) >= MANY_TRANSACTIONS;
+        let next = if tries_again {
+            Intake::UntilLocks
+        } else {
+            Intake::Batches
+        };
+        context.engine.set_intake(next);
     }
 }
 

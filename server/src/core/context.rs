@@ -19,7 +19,6 @@ use config::Settings;
 use engine::order::LinkDirectory;
 use engine::order::ShardId;
 use engine::order::block::Client;
-use engine::order::borrowing::Intake;
 use engine::order::core::Core;
 use engine::resp::reply::Protocol;
 use engine::shard::Shard;
@@ -226,7 +225,7 @@ impl CoreContext {
     pub(crate) fn is_input_stopped(&self) -> bool {
         self.outgoing.is_flush_blocked
             || self.outgoing.is_paused
-            || self.engine.intake() == Intake::Stopped
+            || self.engine.intake().is_stopped()
     }
 
     /// Protocol version of a client; RESP2 if it has disconnected.

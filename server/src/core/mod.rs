@@ -236,7 +236,7 @@ impl ServerCore {
         modules::run(self, |module| module.before_clients);
         // Clients that the commands of this tick have unblocked would otherwise need another tick.
         self.take_own_answers();
-        self.serve_ready();
+        self.serve_ready(None);
         self.take_own_answers();
         self.take_finished();
         self.publish_effects();

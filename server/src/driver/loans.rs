@@ -258,6 +258,9 @@ impl Loans<'_> {
                 has_work
             };
             let has_work = lender.has_begun && lender.driver.with(end);
+            if lender.driver.task().core.context.engine.awaits_loan() {
+                lender.driver.yield_next_turn();
+            }
             lender.driver.give_back(has_work);
         }
         let core = &mut borrower.core;

@@ -7,9 +7,11 @@ use engine::command::args::{Args, SharedWords, Span};
 use engine::command::table::{CommandId, Registered, table};
 use engine::keyspace::key::HashSeed;
 use engine::order::core::Core;
+use engine::order::direct::Lenders;
 use engine::order::prepared::{Entry, Prepared};
 use engine::resp::whole_requests::WholeRequests;
 use engine::shard::DbIndex;
+use engine::shard::known_key::KeyHash;
 use engine::value::string::shared::SharedBytes;
 use std::ops::Range;
 
@@ -53,6 +55,8 @@ pub(crate) struct Batch {
     spans: Vec<Span>,
     /// Large arguments of the first request.
     shared: SharedWords,
+    /// The keys that were prefetched last. It only keeps its memory.
+    keys: Vec<KeyHash>,
     /// Arguments of the request that is being parsed.
     pub(super) parsing: Vec<Span>,
 }
@@ -141,16 +145,64 @@ impl Batch {
     /// Prefetches the memory that the requests will access. Stops at the first request for another shard: from there on all go
     /// through the mesh, and the cores that run them prefetch for themselves.
     #[inline(never)]
-    pub(super) fn prefetch(&self, engine: &Core, db: DbIndex) {
+    pub(super) fn prefetch(&mut self, engine: &Core, db: DbIndex, input: &[u8]) {
+        let is_own = |key: &KeyHash| engine.placement().of_slot(key.slot) == engine.me();
+        let mut has_further_keys = false;
+        let keys = self.requests.iter().filter_map(|request| {
+            let prepared = request.prepared.as_ref()?;
+            has_further_keys |= prepared.command.has_further_keys;
+            prepared.key
+        });
+        let shard = engine.shard_ref();
+        shard.prefetch(keys.take_while(is_own).map(|key| (db, key)));
+        if has_further_keys {
+            self.keys.clear();
+            self.add_further_keys(shard.seed(), input);
+            shard.prefetch(
+                self.keys
+                    .iter()
+                    .copied()
+                    .filter(is_own)
+                    .map(|key| (db, key)),
+            );
+        }
+    }
+
+    /// As [`Batch::prefetch`], during a loan.
+    pub(super) fn prefetch_on(
+        &mut self,
+        lenders: &mut Lenders<'_>,
+        engine: &mut Core,
+        db: DbIndex,
+        input: &[u8],
+    ) {
         let requests = self.requests.iter();
-        let keys = requests.filter_map(|request| request.prepared.as_ref()?.key);
-        let own = keys.take_while(|key| engine.placement().of_slot(key.slot) == engine.me());
-        engine.shard_ref().prefetch(own.map(|key| (db, key)));
+        self.keys.clear();
+        self.keys
+            .extend(requests.filter_map(|request| request.prepared.as_ref()?.key));
+        self.add_further_keys(engine.shard_ref().seed(), input);
+        engine.prefetch_on(lenders, db, &self.keys);
+    }
+
+    #[inline(never)]
+    fn add_further_keys(&mut self, seed: HashSeed, input: &[u8]) {
+        for request in &self.requests {
+            if let Some(prepared) = &request.prepared {
+                let args = request.args(input, &self.spans, &self.shared);
+                self.keys.extend(prepared.further_keys(args, seed));
+            }
+        }
     }
 
     /// Makes `word` the argument at `index` of the first request.
     pub(super) fn replace_word(&mut self, index: usize, word: SharedBytes) {
         self.spans[index] = self.shared.push(word);
+    }
+
+    /// True if a request has arguments of [`Batch::replace_word`], so that it can't be parsed again.
+    pub(super) fn has_replaced_word(&self, request: &BatchedRequest) -> bool {
+        let mut spans = self.spans[request.spans.clone()].iter();
+        spans.any(|span| self.shared.get(*span).is_some())
     }
 
     /// Releases the arguments of [`Batch::replace_word`] after their request has run.

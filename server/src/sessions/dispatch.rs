@@ -12,6 +12,7 @@ use super::users::admit_command;
 use super::{Connection, Hold};
 use crate::commands::call::{Answered, Call};
 use crate::core::ServerCore;
+use crate::core::borrowing::has_message;
 use crate::core::context::CoreContext;
 use crate::monitoring::monitor::show_command;
 use crate::monitoring::{audit, note_time};
@@ -28,6 +29,7 @@ use engine::command::spec::{Command, Run};
 use engine::command::table::{CommandId, table};
 use engine::command::traits::Traits;
 use engine::order::core::{Queued, Request, Submitted};
+use engine::order::direct::Lenders;
 use engine::order::prepared::Prepared;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::ReplyWriter;
@@ -46,6 +48,7 @@ impl ServerCore {
         connection: &mut Connection,
         args: &Args<'_>,
         prepared: Option<&Prepared>,
+        lenders: Option<&mut Lenders<'_>>,
     ) {
         let Some(prepared) = prepared else {
             return self.refuse_request(connection, args);
@@ -82,7 +85,7 @@ impl ServerCore {
         }
         match row.run {
             Run::Session(_) => self.run_session(connection, id, args, muted),
-            _ => self.run_on_shards(connection, prepared, args, muted),
+            _ => self.run_on_shards(connection, prepared, args, muted, lenders),
         }
         if self.monitoring.is_active
             || matches!(row.run, Run::Script)
@@ -123,7 +126,7 @@ impl ServerCore {
         let Some(resolved) = fieldsets.resolve(args) else {
             return false;
         };
-        self.dispatch(connection, &resolved.as_args(), Some(prepared));
+        self.dispatch(connection, &resolved.as_args(), Some(prepared), None);
         true
     }
 
@@ -192,24 +195,30 @@ impl ServerCore {
         prepared: &Prepared,
         args: &Args<'_>,
         muted: bool,
+        lenders: Option<&mut Lenders<'_>>,
     ) {
         let (context, id) = (&mut self.context, prepared.command.id);
+        // The effects on a lender would overtake what this core has to tell other cores.
+        let lenders = lenders.filter(|_| !self.monitoring.is_active && !has_message(context));
         context.statistics.called(id);
         let mut request = next_request(context, connection);
         if muted {
             request.caller = request.caller.without_replies();
         }
-        let is_direct = connection.pipeline.is_idle() && !muted;
+        let is_next_reply = connection.pipeline.is_idle() && !muted;
         // Commands that go through the mesh are timed by the core that runs them, so they must not restart this core's meter.
-        if !is_direct && !request.must_travel {
+        if !is_next_reply && (!request.must_travel || lenders.is_some()) {
             context.engine.shard().meter.start();
         }
         let (mut stored, start) = (Vec::new(), connection.out.tail.len());
-        let out = match is_direct {
+        let out = match is_next_reply {
             true => &mut connection.out.tail,
             false => &mut stored,
         };
-        match context.engine.submit_sharing(request, prepared, args, out) {
+        match context
+            .engine
+            .submit_sharing(request, prepared, args, lenders, out)
+        {
             Submitted::Done => {}
             later => return self.travel(connection, request, id, args, muted, later),
         }
@@ -217,7 +226,7 @@ impl ServerCore {
         if context.engine.shard_ref().outlasts_place(took) {
             connection.pipeline.served();
         }
-        if is_direct {
+        if is_next_reply {
             return count_reply(context, connection, id, args, start);
         }
         let shared = context.engine.take_shared_reply();

@@ -5,7 +5,7 @@
 mod buffer;
 mod large;
 
-use super::batch::{self, Batch};
+use super::batch::{self, Batch, BatchedRequest};
 use super::budgets::Buffer;
 use super::budgets::is_input_exhausted;
 use super::{Connection, Hold};
@@ -21,6 +21,7 @@ use data::ordered::OrderedMap;
 use data::table::cell::prefetch_whole;
 use engine::command::args::{Args, Span};
 use engine::order::borrowing::Intake;
+use engine::order::direct::Lenders;
 use engine::order::prepared::Prepared;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::{Protocol, ReplyWriter};
@@ -444,7 +445,7 @@ impl ServerCore {
             connection.pipeline.served();
         }
         if connection.input.bytes.is_empty() && !must_wait(&mut self.context, &mut connection, 0) {
-            let Served { used, need } = self.serve(&mut connection, bytes);
+            let Served { used, need } = self.serve(&mut connection, bytes, None);
             if used < bytes.len() && connection.hold != Hold::Closing {
                 connection.input.keep(&bytes[used..], need);
             }
@@ -456,7 +457,7 @@ impl ServerCore {
             }
             // A client that waits for its turn must not get one with each part of its input.
             if !connection.input.is_ready {
-                self.serve_input(&mut connection);
+                self.serve_input(&mut connection, None);
             }
         }
         check_query_buffer(&mut self.context, &mut connection);
@@ -493,14 +494,18 @@ impl ServerCore {
     }
 
     /// Runs the buffered requests of a client, unless it is held.
-    pub(super) fn serve_input(&mut self, connection: &mut Connection) {
+    pub(super) fn serve_input(
+        &mut self,
+        connection: &mut Connection,
+        lenders: Option<&mut Lenders<'_>>,
+    ) {
         connection.renew_room(&self.context);
         let waiting = connection.input.waiting();
         if connection.input.bytes.is_empty() || must_wait(&mut self.context, connection, waiting) {
             return;
         }
         let mut input = std::mem::take(&mut connection.input.bytes);
-        let Served { used, need } = self.serve(connection, &input);
+        let Served { used, need } = self.serve(connection, &input, lenders);
         input.consume(used);
         if input.is_empty() && input.capacity() >= HUGE {
             // The shard that runs the request may copy its arguments only now. Freeing the input first avoids needing that
@@ -513,7 +518,12 @@ impl ServerCore {
     }
 
     /// Runs requests from the start of `input` until one has to wait or is incomplete.
-    fn serve(&mut self, connection: &mut Connection, input: &[u8]) -> Served {
+    fn serve(
+        &mut self,
+        connection: &mut Connection,
+        input: &[u8],
+        mut lenders: Option<&mut Lenders<'_>>,
+    ) -> Served {
         let (log, now) = (
             &self.context.engine.shard_ref().log,
             self.context.clock.logical,
@@ -538,7 +548,13 @@ impl ServerCore {
                 behind = Behind::Broken(error);
             }
             let (parsed, later) = input[at..].split_at(batch.bytes_of(batch.len()));
-            let held = self.run_batch(connection, &mut batch, parsed, later.len());
+            let held = self.run_batch(
+                connection,
+                &mut batch,
+                parsed,
+                later.len(),
+                lenders.as_deref_mut(),
+            );
             let ran = held.unwrap_or(batch.len());
             let done = at + batch.bytes_of(ran);
             let requests = batch.requests()[..ran]
@@ -549,7 +565,7 @@ impl ServerCore {
             batch.release_words();
             at = done;
             if let Some(ran) = held {
-                if ran < batch.len() {
+                if ran < batch.len() && self.context.engine.intake() != Intake::AwaitsLoan {
                     connection.input.ahead = ran as u8;
                 }
                 connection.input.parser.restart();
@@ -602,33 +618,65 @@ impl ServerCore {
         batch: &mut Batch,
         input: &[u8],
         later: usize,
+        mut lenders: Option<&mut Lenders<'_>>,
     ) -> Option<usize> {
         batch.requests().first()?;
         let engine = &mut self.context.engine;
         batch.prepare(engine.shard_ref().seed(), connection.last_command, input);
-        if batch.len() > 1 && !connection.pipeline.travels(self.context.clock.logical) {
-            batch.prefetch(engine, connection.db);
+        match &mut lenders {
+            _ if batch.len() == 1 => {}
+            Some(lenders) => batch.prefetch_on(lenders, engine, connection.db, input),
+            None if connection.pipeline.travels(self.context.clock.logical) => {}
+            None => batch.prefetch(engine, connection.db, input),
         }
         engine.shard().meter.start();
         let (mut ran, mut used) = (0, 0);
         let mut has_to_wait = false;
         while !has_to_wait && let Some(request) = batch.requests().get(ran) {
             self.context.update_time();
-            let may_begin_run =
-                request.entry(connection.db).is_some() && !connection.transaction.is_open();
+            lenders.take_if(|lenders| !lenders.have_time(&self.context.engine));
+            let is_keyed = |request: &BatchedRequest| request.entry(connection.db).is_some();
+            // A single command among others costs less if it runs directly than if it is delivered before the next one.
+            let may_begin_run = is_keyed(request)
+                && !connection.transaction.is_open()
+                && (lenders.is_none() || batch.requests().get(ran + 1).is_some_and(is_keyed));
             if may_begin_run && let taken @ 1.. = self.take_run(connection, batch, ran, input) {
                 ran += taken;
                 used = batch.bytes_of(ran);
-            } else {
+            } else if lenders.is_some() || !self.awaits_loan(connection, batch, request, input) {
                 connection.input.request_len = (request.end - used) as u32;
                 let args = batch.args(request, input);
-                self.dispatch(connection, &args, request.prepared.as_ref());
+                self.dispatch(
+                    connection,
+                    &args,
+                    request.prepared.as_ref(),
+                    lenders.as_deref_mut(),
+                );
                 (ran, used) = (ran + 1, request.end);
             }
             has_to_wait = must_wait(&mut self.context, connection, input.len() - used + later);
         }
         self.context.mark(connection);
         has_to_wait.then_some(ran)
+    }
+
+    /// True if a request has to wait for a loan, and has stopped the intake for that.
+    #[inline(always)]
+    fn awaits_loan(
+        &mut self,
+        connection: &Connection,
+        batch: &Batch,
+        request: &BatchedRequest,
+        input: &[u8],
+    ) -> bool {
+        let engine = &mut self.context.engine;
+        engine.intake() == Intake::UntilLocks
+            && request.prepared.is_some_and(|Prepared { command, .. }| {
+                command.has_further_keys
+                    && !connection.transaction.is_open()
+                    && !batch.has_replaced_word(request)
+                    && engine.await_loan(command.row, &batch.args(request, input))
+            })
     }
 
     /// Runs an inline command, whose line has `len` bytes.
@@ -640,7 +688,7 @@ impl ServerCore {
             .map(|command| Prepared::new(command, &args, engine.shard_ref().seed()));
         engine.shard().meter.start();
         self.context.update_time();
-        self.dispatch(connection, &args, prepared.as_ref());
+        self.dispatch(connection, &args, prepared.as_ref(), None);
         self.context.mark(connection);
         note_requests(self, connection, len, [args].into_iter());
     }
@@ -652,13 +700,13 @@ impl ServerCore {
         self.context.engine.set_intake(Intake::Batches);
         self.context.override_pause();
         if let Some(mut connection) = self.context.connections.take(conn) {
-            self.serve_input(&mut connection);
+            self.serve_input(&mut connection, None);
             self.context.connections.put(connection);
         }
     }
 
-    /// Serves the connections that became ready.
-    pub(crate) fn serve_ready(&mut self) {
+    /// Serves the connections that became ready. During a loan their commands may run directly on the `lenders`.
+    pub(crate) fn serve_ready(&mut self, mut lenders: Option<&mut Lenders<'_>>) {
         self.sessions.forget_gates();
         let (count, now) = (self.context.ready_count(), self.context.now);
         // A client may have waited for the slow command that has made this tick late. Its next commands need a time after that.
@@ -675,7 +723,7 @@ impl ServerCore {
                 if is_late {
                     connection.pipeline.served();
                 }
-                self.serve_input(&mut connection);
+                self.serve_input(&mut connection, lenders.as_deref_mut());
                 // The end of a hold is not enough: each short one would let more input in than has run.
                 if connection.input.is_paused
                     && !is_too_far_ahead(&self.context, &connection)

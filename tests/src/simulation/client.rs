@@ -3,9 +3,11 @@
 use engine::command::args::OwnedArgs;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client as ClientPlace;
-use engine::order::borrowing::Borrowed;
+use engine::order::borrowing::{Borrowed, Intake};
 use engine::order::core::{Core, Queued, Request, Submitted, Watching};
+use engine::order::direct::Lenders;
 use engine::order::pipeline::Pipeline;
+use engine::order::prepared::Prepared;
 use engine::order::{ExecReply, Outcome, Stamp, UnblockReason};
 use engine::random::Random;
 use engine::resp::elements::element_len;
@@ -178,6 +180,7 @@ impl Client {
         logical: Stamp,
         names: &[String],
         fault: Fault,
+        lenders: Option<&mut Lenders<'_>>,
     ) {
         let operation = self.program[self.served].clone();
         self.served += 1;
@@ -200,7 +203,7 @@ impl Client {
         match operation {
             Operation::Run(command) => {
                 let reads = core.shard_ref().tier_figures().reads;
-                self.run(core, request, logical, &command.words(names));
+                self.run(core, request, logical, &command.words(names), lenders);
                 self.alone.take_if(|_| {
                     fault == Fault::ScriptOvertaken && core.shard_ref().tier_figures().reads > reads
                 });
@@ -234,6 +237,19 @@ impl Client {
         }
     }
 
+    /// True if the next operation is a command that has asked for a loan of its shards.
+    pub(super) fn awaits_loan(&self, core: &mut Core, names: &[String]) -> bool {
+        let Operation::Run(command) = &self.program[self.served] else {
+            return false;
+        };
+        let words = command.words(names);
+        core.set_intake(Intake::UntilLocks);
+        let awaits_loan = core.await_loan(table().row(id_of(&words)), &words.as_args());
+        // Simulated cores draw their pace.
+        core.set_intake(Intake::Batches);
+        awaits_loan
+    }
+
     /// Runs commands while holding all locks.
     fn run_across_shards(
         &mut self,
@@ -247,10 +263,18 @@ impl Client {
         self.cross_shard_run.push(cross_shard_run);
     }
 
-    fn run(&mut self, core: &mut Core, request: Request, logical: Stamp, words: &OwnedArgs) {
-        let command = id_of(words);
+    fn run(
+        &mut self,
+        core: &mut Core,
+        request: Request,
+        logical: Stamp,
+        words: &OwnedArgs,
+        lenders: Option<&mut Lenders<'_>>,
+    ) {
+        let (command, args) = (id_of(words), words.as_args());
+        let prepared = Prepared::new(table().registered(command), &args, core.shard_ref().seed());
         let mut reply = Vec::new();
-        match core.submit(request, command, &words.as_args(), &mut reply) {
+        match core.submit_sharing(request, &prepared, &args, lenders, &mut reply) {
             Submitted::Done => self.pipeline.answer_now(reply.into(), &mut self.out),
             Submitted::Pending => drop(self.pipeline.travel(logical, command, false)),
             Submitted::Waiting(waiter) => {

@@ -9,6 +9,7 @@ use engine::order::block::{Block, OpKind};
 use engine::order::borrowing::LoanRole;
 use engine::order::core::Core;
 use engine::order::core::Replies;
+use engine::order::direct::Lenders;
 use engine::order::{LogicalTime, ShardId, Stamp, Tag};
 use engine::random::Random;
 use engine::shard::waiting::WaiterId;
@@ -61,6 +62,8 @@ pub(super) struct SimCore {
     pub has_loan_time: bool,
     /// Number of its deliveries.
     pub deliveries: usize,
+    /// Number of its direct commands.
+    pub direct_commands: u64,
     disk: Option<Disk>,
 }
 
@@ -96,23 +99,28 @@ impl SimCore {
             lent_to: None,
             has_loan_time: false,
             deliveries: 0,
+            direct_commands: 0,
         }
     }
 
     /// True if it has nothing to run or to send.
     pub(super) fn is_idle(&self) -> bool {
-        self.inbox.is_empty()
-            && self.answers.is_empty()
-            && !self.engine.has_outgoing()
-            && !self.engine.has_paused()
-            && self
-                .disk
-                .as_ref()
-                .is_none_or(|disk| disk.is_idle(&self.engine))
-            && self
-                .outbox
-                .iter()
-                .all(|(requests, answers)| requests.is_empty() && answers.is_empty())
+        self.work().is_none()
+    }
+
+    /// Names the first kind of work that the core has.
+    pub(super) fn work(&self) -> Option<&'static str> {
+        let has_mail =
+            |(requests, answers): &(Vec<_>, Vec<_>)| !requests.is_empty() || !answers.is_empty();
+        if !self.inbox.is_empty() || !self.answers.is_empty() {
+            Some("received messages")
+        } else if self.engine.has_outgoing() || self.outbox.iter().any(has_mail) {
+            Some("messages to send")
+        } else if self.engine.has_paused() {
+            Some("a paused command")
+        } else {
+            self.disk.as_ref()?.work(&self.engine)
+        }
     }
 
     fn is_reading(&self) -> bool {
@@ -373,8 +381,25 @@ impl SimCore {
             return Phase::Borrow(loans::Step::Take { has_time });
         }
         let index = around.dice.below(waiting.len() as u64) as usize;
+        if fault == Fault::None
+            && around.dice.below(150) < around.loans
+            && waiting[index].awaits_loan(&mut self.engine, names)
+        {
+            let has_time = self.has_loan_time;
+            return Phase::Borrow(loans::Step::Take { has_time });
+        }
         relieve(&mut self.engine, NOW, fault == Fault::LockedEvicted);
-        waiting[index].serve(&mut self.engine, logical, names, fault);
+        // Faults are injected into requests, which a direct command would pass by.
+        let may_be_direct = self.has_loan_time && fault == Fault::None && around.dice.below(4) > 0;
+        let mut lenders = Lenders::new(&mut around.others, &mut self.engine);
+        waiting[index].serve(
+            &mut self.engine,
+            logical,
+            names,
+            fault,
+            may_be_direct.then_some(&mut lenders),
+        );
+        self.direct_commands += lenders.commands;
         Phase::Serve
     }
 

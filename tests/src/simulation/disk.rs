@@ -66,15 +66,16 @@ impl Disk {
         .into()
     }
 
-    /// True if no operation can be waiting for this disk.
-    pub(super) fn is_idle(&self, core: &Core) -> bool {
-        self.jobs.is_empty()
-            && !core.has_scripts_to_repeat()
-            && core
-                .shard_ref()
-                .tier
-                .as_ref()
-                .is_none_or(|tier| !tier.has_work())
+    /// Names the first kind of work for which an operation of `core` may be waiting.
+    pub(super) fn work(&self, core: &Core) -> Option<&'static str> {
+        if !self.jobs.is_empty() {
+            Some("jobs of the disk")
+        } else if core.has_scripts_to_repeat() {
+            Some("scripts to repeat")
+        } else {
+            let tier = core.shard_ref().tier.as_ref()?;
+            tier.has_work().then_some("jobs of the tier")
+        }
     }
 
     pub(super) fn is_reading(&self) -> bool {

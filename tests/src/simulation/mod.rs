@@ -98,6 +98,8 @@ pub struct Figures {
     pub undone: usize,
     /// Number of deliveries to borrowed shards.
     pub deliveries: usize,
+    /// Number of commands that have run directly on these.
+    pub direct_commands: u64,
     /// Number of evicted keys.
     pub evicted: usize,
     /// Number of cold values that commands have waited for.
@@ -117,6 +119,7 @@ impl Figures {
         self.programs += one.programs;
         self.undone += one.undone;
         self.deliveries += one.deliveries;
+        self.direct_commands += one.direct_commands;
         self.evicted += one.evicted;
         self.fetched += one.fetched;
         self.states_searched += one.states_searched;
@@ -131,7 +134,7 @@ pub fn run(seed: u64, fault: Fault) -> Result<Figures, Failure> {
         let steps = world.run_to_the_end()?;
         let (served, left) = world.waits();
         let (undone, deliveries) = (world.undone(), world.deliveries());
-        let fetched = world.fetched();
+        let (fetched, direct_commands) = (world.fetched(), world.direct_commands());
         let history = world.into_history()?;
         let states_searched = linear::search(&history)?;
         Ok(Figures {
@@ -143,6 +146,7 @@ pub fn run(seed: u64, fault: Fault) -> Result<Figures, Failure> {
             programs: history.programs(),
             undone,
             deliveries,
+            direct_commands,
             evicted: history.evictions.iter().map(Vec::len).sum(),
             fetched,
             states_searched,

@@ -135,8 +135,9 @@ impl World {
             self.step(step);
         }
         let missing: Vec<String> = self.clients.iter().map(Client::missing).collect();
+        let work: Vec<_> = self.cores.iter().map(SimCore::work).collect();
         Err(Failure::Stuck(format!(
-            "{MOST_STEPS} steps; what clients have no answers to: {missing:#?}"
+            "{MOST_STEPS} steps; the work of the cores: {work:?}; what clients have no answers to: {missing:#?}"
         )))
     }
 
@@ -197,6 +198,11 @@ impl World {
             .iter()
             .map(|core| core.engine.shard_ref().tier_figures().reads)
             .sum()
+    }
+
+    /// Number of commands that have run directly on borrowed shards.
+    pub(super) fn direct_commands(&self) -> u64 {
+        self.cores.iter().map(|core| core.direct_commands).sum()
     }
 
     /// Number of deliveries to borrowed shards.

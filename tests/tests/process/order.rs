@@ -326,6 +326,85 @@ fn a_single_client_borrows_sleeping_cores() {
     });
 }
 
+#[test]
+#[ignore = "starts the server"]
+fn a_pipeline_on_several_shards_runs_directly_and_in_order() {
+    let server = Server::spread(4);
+    let (mut client, mut round) = (connect(server.address()), 0);
+    until("a hundred direct commands", || {
+        round += 1;
+        let mut expected = Vec::new();
+        for job in 0..20 {
+            let [new, named, copy, taken] =
+                ["new", "named", "copy", "taken"].map(|it| format!("{it}:{round}:{job}"));
+            // More than one step of a task copies.
+            let long_jobs = format!(" {}", "x".repeat(1000)).repeat(100);
+            for (command, number) in [
+                (format!("RPUSH {new} 7 8 9"), 3),
+                (format!("RENAMENX {new} {named}"), 1),
+                (format!("COPY {named} {copy}"), 1),
+                (format!("LMOVE {named} {taken} LEFT LEFT"), 7),
+                (format!("BLMOVE {named} {taken} LEFT LEFT 0"), 8),
+                (
+                    format!("EVAL return(redis.call('RPOP',KEYS[1])) 1 {taken}"),
+                    7,
+                ),
+                (format!("MSETNX {new} 1 {copy} 1"), 0),
+                (format!("EXISTS {new} {named} {copy} {taken}"), 3),
+                (format!("RPUSH {copy}{long_jobs}"), 103),
+                (
+                    format!("BLMOVEM {copy} {taken} LEFT LEFT 0 COUNT 102 BULK"),
+                    102,
+                ),
+                (format!("LLEN {taken}"), 103),
+            ] {
+                client.queue(&command);
+                expected.push(number);
+            }
+        }
+        assert_eq!(
+            Vec::from_iter(
+                flush(&mut client)
+                    .iter()
+                    .map(|reply| reply.number().unwrap_or(reply.elements().len() as i64))
+            ),
+            expected
+        );
+        count(&mut client, "stats", "total_direct_commands") >= 100
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn an_invalidation_precedes_what_a_client_asks_after_the_reply_to_its_write() {
+    let server = Server::spread(4);
+    let mut writer = connect(server.address());
+    let mut readers = [(); 4].map(|()| connect(server.address()));
+    for reader in &mut readers {
+        flush(
+            reader
+                .queue("HELLO 3")
+                .queue("CLIENT TRACKING ON BCAST PREFIX to"),
+        );
+    }
+    for round in 0..500 {
+        writer.queue(&format!("SET from{round} 1")).queue("MULTI");
+        flush(
+            writer
+                .queue(&format!("RENAME from{round} to{round}"))
+                .queue("EXEC"),
+        );
+        readers.rotate_left(1);
+        for reader in &mut readers {
+            let replies = reader.queue("PING").flush_with_pushes().unwrap();
+            assert!(
+                matches!(replies[..], [Reply::Push(_), _]),
+                "{round}: {replies:?}"
+            );
+        }
+    }
+}
+
 /// Repeats `work` on eight shards until a round of it sends fewer messages between cores than it has requests. A lender's own
 /// periodic work may get in the way of any single round.
 fn assert_few_messages(work: impl Fn(&mut Client)) {

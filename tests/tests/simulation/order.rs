@@ -47,6 +47,10 @@ fn all_observations_have_a_linear_order() {
         "hardly any request was delivered to a borrowed shard"
     );
     assert!(
+        seeds.end - seeds.start < SEEDS || figures.direct_commands > SEEDS / 20,
+        "hardly any command ran directly on a borrowed shard"
+    );
+    assert!(
         seeds.end - seeds.start < SEEDS || figures.fetched > SEEDS,
         "hardly any value was cold"
     );

@@ -153,6 +153,8 @@ stats! {
     core_messages: "total_core_messages" => counter "darter_core_messages_total",
     /// Times that another core borrowed this one instead of waking it.
     core_loans: "total_core_loans" => counter "darter_core_loans_total",
+    /// Commands that ran on borrowed cores without locks or a wait.
+    direct_commands: "total_direct_commands" => counter "darter_direct_commands_total",
     /// Times that partitions or clients were assigned to other cores.
     reassignments: "total_core_reassignments" => counter "darter_core_reassignments_total",
     /// Times that a client has moved to another core.

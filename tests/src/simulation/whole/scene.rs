@@ -30,10 +30,11 @@ use crate::simulation::world::{left_in, names};
 use crate::simulation::{Failure, linear};
 
 /// Fields of INFO that show what the runs have covered.
-const COUNTERS: [&str; 8] = [
+const COUNTERS: [&str; 9] = [
     "total_commands_processed",
     "total_core_messages",
     "total_core_loans",
+    "total_direct_commands",
     "total_core_reassignments",
     "total_client_handovers",
     "evicted_keys",
