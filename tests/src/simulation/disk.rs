@@ -23,6 +23,11 @@ use super::fault::Fault;
 use super::tier_faults::{self, CarelessFetch};
 use crate::memory_tier::{Health, MemoryTier};
 
+/// Milliseconds that pass for the tier in one tick.
+const TICK: i64 = 300;
+/// Milliseconds between two steps of freeing. They are rare, so that most operations meet the garbage of a FLUSHDB.
+const FREEING_PERIOD: i64 = 32 * TICK;
+
 /// The disk of one core.
 #[derive(Default)]
 pub(super) struct Disk {
@@ -124,10 +129,14 @@ impl Disk {
         if dice.below(2) == 0 {
             while matches!(tier_faults::offload_some(core, fault), Offloading::Moved(_)) {}
         }
+        // Compaction cannot move the items of an emptied database, and tries again until they are freed.
+        if self.clock % FREEING_PERIOD == 0 {
+            core.shard().free_some(1);
+        }
         let tier = core.shard().tier.as_mut().expect("it is installed");
         // The bound of reads must not cause a deadlock.
         tier.set_depth([1, 16][dice.below(2) as usize]);
-        self.clock += 300;
+        self.clock += TICK;
         tier.set_clock(SteadyMillis(self.clock));
         tier.tend();
         self.jobs.extend(std::iter::from_fn(|| tier.next_job()));
