@@ -116,6 +116,8 @@ impl SimCore {
             Some("received messages")
         } else if self.engine.has_outgoing() || self.outbox.iter().any(has_mail) {
             Some("messages to send")
+        } else if self.engine.has_finished() {
+            Some("outcomes for its clients")
         } else if self.engine.has_paused() {
             Some("a paused command")
         } else {
