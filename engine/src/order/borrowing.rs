@@ -75,7 +75,7 @@ pub enum Intake {
     /// Up to the next request for locks, as its transactions are delivered. One after the other they cost less than queued
     /// behind each other's locks.
     UntilLocks,
-    /// None before a loan was tried, in which the next command can run directly.
+    /// No commands until the core has tried to borrow the shards of the next command, which can then run directly.
     AwaitsLoan,
     /// None before the collected requests have left.
     Stopped,

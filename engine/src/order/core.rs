@@ -475,7 +475,8 @@ impl Core {
     pub fn take_requests(&mut self, mut send: impl FnMut(ShardId, Box<Block>)) {
         self.begin_second_looks();
         while let Some((to, block)) = self.requests.take_next() {
-            // A wish for a loan means nothing as a message, and repeated ones would fill the mailbox of a busy core.
+            // A block that only asks for a loan has no work for its receiver. Sent after each failed attempt, such blocks would fill
+            // the mailbox of a busy core.
             if !block.ops.iter().all(|op| matches!(op.kind, OpKind::Loan)) {
                 send(to, block);
             }

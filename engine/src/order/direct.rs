@@ -40,7 +40,8 @@ use crate::shard::known_key::KeyHash;
 
 /// Time after which the borrower decides anew whether its loan goes on, in the meter's unit. The lenders' clients wait meanwhile.
 const LONGEST_SERIES: u64 = 2 * MAX_AGE;
-/// Time for which commands wait for a loan before one asks for locks instead, in the meter's unit. It covers a loan of another core.
+/// Time for which commands wait for a loan before one asks for locks instead, in the meter's unit. It is longer than a usual
+/// loan, so that the wait outlasts the turn of another borrower.
 const PATIENCE: u64 = 16 * MAX_AGE;
 /// Number of attempts that end the wait as well, so that its end does not depend on the clock.
 const MOST_ATTEMPTS: u16 = 1024;
@@ -147,7 +148,7 @@ impl Core {
             || self.is_linked(row, args))
     }
 
-    /// Prefetches the memory of `keys` on the shards that are at hand.
+    /// Prefetches the memory of `keys` on this core's shard and on the borrowed shards.
     pub fn prefetch_on(&mut self, lenders: &mut Lenders<'_>, db: DbIndex, keys: &[KeyHash]) {
         let holders = keys.iter().map(|key| self.placement.of_slot(key.slot));
         for holder in holders.collect::<CoreSet>().iter() {
@@ -380,7 +381,8 @@ impl Core {
         })
     }
 
-    /// Calls `work` on `holder`, with the position `place` and with this core's start of lifetimes. Invariant: `holder` is at hand.
+    /// Calls `work` on `holder`, with the position `place` and with this core's start of lifetimes. Invariant: `holder` is this core or a
+    /// lender.
     #[inline]
     fn run_at<R>(
         &mut self,
@@ -408,7 +410,8 @@ impl Core {
         result
     }
 
-    /// Serves the clients that a command has unblocked on its `holders`, and shows its growth to the gate of the next one.
+    /// Serves the clients that a command has unblocked on its `holders`, and publishes the memory that the command has added, so that
+    /// the check of `maxmemory` before the next command sees it.
     fn end_direct(
         &mut self,
         lenders: &mut Lenders<'_>,

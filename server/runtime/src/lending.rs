@@ -154,8 +154,8 @@ impl<T: CoreTask> Lent<'_, T> {
             .expect("only a present task is lent")
     }
 
-    /// Lets nobody wait for the owner's next tick, in which it wants to borrow. Otherwise this borrower, which is awake, would
-    /// always be the first to wait.
+    /// Gives the lender a turn at borrowing: until its next tick has ended, no other core waits to borrow it. Only one core may wait
+    /// for a loan at a time, and the present borrower is awake, so it would otherwise always take that place first.
     pub fn yield_next_turn(&self) {
         self.seat.is_left_alone.store(true, Ordering::Relaxed);
     }

@@ -177,8 +177,8 @@ pub(crate) fn answer_log_questions(
         .retain(|(to, mail)| !(matches!(mail, Mail::Request(Request::TellLog)) && answer(*to)));
 }
 
-/// Notes that the collected requests leave as messages. If a request for locks is among them, so will the next ones. Only many commands
-/// are worth another attempt at their loan.
+/// Notes that the collected requests leave as messages. If a request for locks is among them, so will the next ones. After a failed
+/// attempt at a loan, the core tries again only if many commands wait for that loan.
 #[inline]
 pub(super) fn note_flush(context: &mut CoreContext) {
     let intake = context.engine.intake();

@@ -55,7 +55,7 @@ pub(crate) struct Batch {
     spans: Vec<Span>,
     /// Large arguments of the first request.
     shared: SharedWords,
-    /// The keys that were prefetched last. It only keeps its memory.
+    /// A buffer for the keys to prefetch. It is a field only so that each batch can reuse the allocation.
     keys: Vec<KeyHash>,
     /// Arguments of the request that is being parsed.
     pub(super) parsing: Vec<Span>,

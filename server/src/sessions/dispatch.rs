@@ -198,7 +198,7 @@ impl ServerCore {
         lenders: Option<&mut Lenders<'_>>,
     ) {
         let (context, id) = (&mut self.context, prepared.command.id);
-        // The effects on a lender would overtake what this core has to tell other cores.
+        // Lenders flush first. So the effects of a direct command would overtake this core's invalidations and lines for MONITOR.
         let lenders = lenders.filter(|_| !self.monitoring.is_active && !has_message(context));
         context.statistics.called(id);
         let mut request = next_request(context, connection);
