@@ -16,6 +16,7 @@ use engine::command::flags::Flags;
 use engine::command::spec::{Argument, ArgumentKind};
 use engine::command::table::{CommandId, table};
 use engine::effect::stream::encode;
+use engine::order::borrowing::MOST_WORDS;
 use engine::value::Type;
 use persistence::rdb::format::ValueType;
 use persistence::snapshot::chunk::{Chunk, Part, Source};
@@ -141,6 +142,26 @@ fn written_cases() -> Vec<Case> {
     cases
 }
 
+/// The written cases as plain commands. One with few keys may run directly on borrowed shards, at a fifth of the cost of a
+/// transaction. So the smaller size has too many keys for that, and both sizes go the same way.
+fn plain_cases() -> Vec<Case> {
+    let mut cases = written_cases();
+    for case in &mut cases {
+        if commands(&case.measured, 50).iter().any(has_many_keys) {
+            case.size = MOST_WORDS;
+        }
+    }
+    cases
+}
+
+/// True if a command of the size 50 has at least that many keys.
+fn has_many_keys(words: &OwnedArgs) -> bool {
+    server::commands::register(&data_commands::rows());
+    let args = words.as_args();
+    let row = table().row(table().resolve(&args).unwrap());
+    key_positions(row.keys, &args).len() >= 50
+}
+
 /// The written cases of one command with many keys, in MULTI and in a script.
 fn nested_cases() -> Vec<Case> {
     server::commands::register(&data_commands::rows());
@@ -150,7 +171,7 @@ fn nested_cases() -> Vec<Case> {
         };
         let args = words.as_args();
         let row = table().row(table().resolve(&args).unwrap());
-        key_positions(row.keys, &args).len() >= 50
+        has_many_keys(words)
             && !row.flags.intersects(Flags::NOSCRIPT | Flags::BLOCKING)
             && !args.is(0, "migrate")
             // Lua unpacks at most 8,000 values.
@@ -375,7 +396,7 @@ fn every_variadic_command_has_a_case() {
 
 #[test]
 fn memory_follows_the_arguments() {
-    check_all(&written_cases(), &Settings::default(), Meter::Bytes);
+    check_all(&plain_cases(), &Settings::default(), Meter::Bytes);
 }
 
 #[test]
@@ -434,7 +455,7 @@ fn a_stream_that_is_named_twice_among_many_delivers_once() {
 fn work_follows_the_arguments() {
     check_instructions(
         "work_follows_the_arguments",
-        &written_cases(),
+        &plain_cases(),
         &Settings::default(),
     );
 }
