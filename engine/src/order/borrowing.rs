@@ -16,6 +16,7 @@
 
 use std::collections::VecDeque;
 
+use super::CoreSet;
 use super::block::{Block, Op, OpKind};
 use super::core::Core;
 use super::stamp::ShardId;
@@ -163,7 +164,8 @@ impl Core {
 
     /// The kind of the collected requests. `None` if there are none, or if they are better sent as messages.
     pub fn errand(&self) -> Option<Errand> {
-        let (mut errand, mut most_words) = (None, 0);
+        let mut errand = (!self.wanted_lenders.is_empty()).then_some(Errand::Locks);
+        let mut most_words = 0;
         for (to, block) in self.requests.iter() {
             let (is_own, mut words) = (to == self.me(), 0);
             if !is_own && block.commands() > MOST_OPERATIONS {
@@ -189,10 +191,12 @@ impl Core {
         errand.filter(|errand| *errand == Errand::Locks || most_words <= MOST_WORDS)
     }
 
-    /// The other cores for which requests are collected.
+    /// The other cores that a delivery needs: those for which requests are collected, and those of a command that awaits a loan.
     pub fn receivers(&self) -> impl Iterator<Item = ShardId> {
-        let receivers = self.requests.iter().map(|(to, _)| to);
-        receivers.filter(|to| *to != self.me())
+        let with_requests = self.requests.iter().map(|(to, _)| to);
+        let others =
+            with_requests.filter(|to| *to != self.me() && !self.wanted_lenders.contains(*to));
+        others.chain(self.wanted_lenders.iter())
     }
 
     /// Runs the collected requests, for which [`Core::errand`] has returned `errand`. Their answers are then those of
@@ -206,13 +210,16 @@ impl Core {
         let me = self.me();
         let is_deliverable = |to: ShardId| {
             let mut is_short = false;
-            let block = &self.requests[to];
-            borrowed.with(to, &mut |lender| is_short = lender.is_short(block, errand));
+            let block = self.requests.get(to);
+            borrowed.with(to, &mut |lender| {
+                is_short = block.is_none_or(|block| lender.is_short(block, errand))
+            });
             is_short
         };
         if !self.receivers().all(is_deliverable) {
             return false;
         }
+        self.wanted_lenders = CoreSet::default();
         let first = self.participant.take_positions(self.requests.restart());
         while let Some((to, mut block)) = self.requests.take_next() {
             if to == me {

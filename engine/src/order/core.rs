@@ -151,6 +151,8 @@ pub struct Core {
     pub(super) intake: Intake,
     /// Set while commands [wait for a loan](Core::await_loan) without getting one.
     pub(super) loan_wait: Option<LoanWait>,
+    /// The cores that the next delivery has to borrow for those commands, even if it has no requests for them.
+    pub(super) wanted_lenders: CoreSet,
     pub(super) transactions: HashMap<TransactionId, Box<Transaction>, foldhash::fast::RandomState>,
     pub(super) scattered: ScatteredTable,
     /// The commands of this core's clients that run in steps.
@@ -195,6 +197,7 @@ impl Core {
             script_times: ScriptTimes::default(),
             intake: Intake::default(),
             loan_wait: None,
+            wanted_lenders: CoreSet::default(),
             transactions: HashMap::default(),
             scattered: ScatteredTable::default(),
             tasks: Default::default(),
@@ -462,24 +465,22 @@ impl Core {
         !self.finished.is_empty()
     }
 
-    /// True if there are blocks to flush.
+    /// True if there are blocks to flush, or cores to borrow.
     #[inline]
     pub fn has_outgoing(&self) -> bool {
         !self.returns.is_empty()
             || !self.local_answers.is_empty()
             || !self.requests.are_empty()
             || !self.second_looks.is_empty()
+            || !self.wanted_lenders.is_empty()
     }
 
     /// Takes the requests for all cores, this one included.
     pub fn take_requests(&mut self, mut send: impl FnMut(ShardId, Box<Block>)) {
         self.begin_second_looks();
+        self.wanted_lenders = CoreSet::default();
         while let Some((to, block)) = self.requests.take_next() {
-            // A block that only asks for a loan has no work for its receiver. Sent after each failed attempt, such blocks would fill
-            // the mailbox of a busy core.
-            if !block.ops.iter().all(|op| matches!(op.kind, OpKind::Loan)) {
-                send(to, block);
-            }
+            send(to, block);
         }
     }
 

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use smallvec::SmallVec;
 
 use super::CoreSet;
-use super::block::{Block, OpKind, ReplyTo};
+use super::block::{Block, ReplyTo};
 use super::borrowing::{Borrowed, Intake, MOST_WORDS};
 use super::core::{Core, Request, Submitted, answer_error};
 use super::participant::OpContext;
@@ -119,12 +119,8 @@ impl Core {
             return false;
         }
         wait.attempts += 1;
-        let (me, holders) = (
-            self.me(),
-            CoreSet::from_iter(keys.iter().map(|(_, holder)| *holder)),
-        );
-        let lenders = holders.into_members().filter(|holder| *holder != me);
-        self.send_to_shards(lenders, OpKind::Loan, ReplyTo::Nobody);
+        let (me, holders) = (self.me(), keys.iter().map(|(_, holder)| *holder));
+        self.wanted_lenders = holders.filter(|holder| *holder != me).collect();
         self.intake = Intake::AwaitsLoan;
         true
     }

@@ -356,7 +356,6 @@ impl Participant {
             | OpKind::Rehome { .. }
             | OpKind::Unlink
             | OpKind::LinkBarrier(_)
-            | OpKind::Loan
             | OpKind::ServeBlocked(_)
             | OpKind::Served(_)
             | OpKind::Record(_)
@@ -711,7 +710,7 @@ impl Participant {
                 self.wait(asker, words, false);
             }
             OpKind::Unlink => drop(block.take_payload(index)),
-            OpKind::LinkBarrier(_) | OpKind::Loan => {}
+            OpKind::LinkBarrier(_) => {}
             OpKind::ServeBlocked(transaction) => {
                 if let Payload::Turn(mut turn) = block.take_payload(index) {
                     self.turn(Holder(transaction.0), &mut turn, now);

@@ -79,9 +79,14 @@ impl Requests {
         all.filter(|(_, block)| !block.is_empty())
     }
 
+    /// The block of a core, if it has one.
+    pub(super) fn get(&self, core: ShardId) -> Option<&Block> {
+        self.blocks[core.index()].as_deref()
+    }
+
     /// The last operation that is collected for a core.
     pub(super) fn last_for(&self, core: ShardId) -> Option<&Op> {
-        self.blocks[core.index()].as_ref()?.ops.last()
+        self.get(core)?.ops.last()
     }
 
     /// True if all blocks are empty.
@@ -107,8 +112,7 @@ impl Index<ShardId> for Requests {
     type Output = Block;
 
     fn index(&self, shard: ShardId) -> &Block {
-        self.blocks[shard.index()]
-            .as_ref()
+        self.get(shard)
             .expect("only the block of a receiver is read")
     }
 }

@@ -142,8 +142,6 @@ pub enum OpKind {
     Unlink,
     /// No operation. After it, the core's writes respect the link of this command.
     LinkBarrier(WaiterId),
-    /// No operation. It makes the sender try to borrow the receiver, in order to run [direct commands](crate::order::direct) there.
-    Loan,
     /// Serve the clients blocked on keys that this transaction has changed. The payload is the turn, and returns as the
     /// answer. See `crate::order::turns`.
     ServeBlocked(TransactionId),
