@@ -45,7 +45,7 @@ impl Candidates {
     /// Prefetches the count of a set.
     #[inline]
     pub(super) fn prefetch(&self, fingerprint: u64) {
-        let index = (fingerprint >> 32) as usize & self.buckets.len().saturating_sub(1);
+        let index = self.index_of((fingerprint >> 32) as u32);
         prefetch_to_write(self.buckets.as_ptr().wrapping_add(index).cast());
     }
 
@@ -117,8 +117,13 @@ impl Candidates {
     }
 
     fn bucket(&mut self, check: u32) -> &mut Bucket {
-        let index = check as usize & (self.buckets.len() - 1);
+        let index = self.index_of(check);
         &mut self.buckets[index]
+    }
+
+    #[inline]
+    fn index_of(&self, check: u32) -> usize {
+        check as usize & self.buckets.len().saturating_sub(1)
     }
 
     /// Changes the number of buckets. The sets that find no place are forgotten.

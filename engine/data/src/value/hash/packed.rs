@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::name_hashes::NameHashes;
 use super::shape::Shape;
-use super::shapes::Shapes;
+use super::shapes::{Match, Shapes};
 use crate::defrag::Mover;
 use crate::packed::text::{MAX_FRAME_BYTES, Stored, Text, stored_size};
 use crate::table::HashSeed;
@@ -88,17 +88,23 @@ impl Packed {
     pub(super) fn of<'t>(
         pairs: impl ExactSizeIterator<Item = (Text<'t>, Text<'t>)>,
         bytes: usize,
-        shape: Option<Arc<Shape>>,
+        found: Option<Match>,
     ) -> (Packed, bool) {
+        let shape = found.as_ref().map(|found| &*found.shape);
+        let mut searched = found
+            .as_ref()
+            .map_or(&[][..], |found| &found.indices)
+            .iter();
         let count = pairs.len().try_into().expect("a hash can hold the pairs");
         let mut out = Vec::with_capacity(bytes + pairs.len() * FIELD_FRAME_BYTES);
         let mut implied = 0;
         let mut is_ascending = shape.is_some();
         let mut has_own_names = false;
         for (name, value) in pairs {
-            let index = shape
-                .as_deref()
-                .and_then(|shape| shape.index_near(implied, name));
+            let index = match searched.next() {
+                Some(index) => index.map(usize::from),
+                None => shape.and_then(|shape| shape.index_near(implied, name)),
+            };
             if let Some(index) = index {
                 is_ascending &= index >= implied;
                 if index != implied {
@@ -114,7 +120,7 @@ impl Packed {
             }
             value.stored().append_to(&mut out);
         }
-        let mut block = Block::new(shape, count, &out);
+        let mut block = Block::new(found.map(|found| found.shape), count, &out);
         block.set(HAS_OWN_NAMES, has_own_names);
         (Packed(block), is_ascending)
     }
@@ -368,14 +374,14 @@ impl Packed {
     /// Takes the shape for its names, if there is one with which it is smaller.
     pub(super) fn share(&mut self, shapes: &mut Shapes, seed: HashSeed) {
         let names = self.iter().map(|(name, _)| name);
-        let Some(shape) = shapes.find(names.clone(), &NameHashes::of(names, seed), seed) else {
+        let Some(found) = shapes.find(names.clone(), &NameHashes::of(names, seed), seed) else {
             return;
         };
-        let former = self.0.shape();
+        let (former, shape) = (self.0.shape(), found.shape.clone());
         if former.is_some_and(|former| std::ptr::eq(former, &*shape)) {
             return;
         }
-        let (mut shared, _) = Packed::of(self.iter(), self.bytes().len(), Some(shape.clone()));
+        let (mut shared, _) = Packed::of(self.iter(), self.bytes().len(), Some(found));
         if let Some(former) = former.filter(|_| !shared.has_own_names()) {
             shapes.note_growth(former, &shape, seed);
         }
@@ -391,7 +397,12 @@ impl Packed {
         pairs: impl ExactSizeIterator<Item = (Text<'t>, Text<'t>)> + Clone,
     ) -> Packed {
         let bytes = pairs.clone().map(|(_, value)| value.len()).sum::<usize>() + self.bytes().len();
-        Packed::of(pairs, bytes, self.0.with_shape(Arc::clone)).0
+        Packed::of(
+            pairs,
+            bytes,
+            self.0.with_shape(|shape| shape.clone().into()),
+        )
+        .0
     }
 
     /// True if the hash stores any of its names itself.

@@ -23,8 +23,33 @@ pub struct Shapes {
     candidates: Candidates,
     /// Counts single names, each beside an anchor; see [`super::similar`].
     pub(super) neighbors: Candidates,
+    /// Number of those names that were counted since one was last found to be frequent.
+    pub(super) rare_names: usize,
+    /// A random number that decides which hashes are counted while that number is high.
+    pub(super) draw: u64,
     /// The bytes of all shapes of the server. No hash's size includes them.
     account: Arc<AtomicU64>,
+}
+
+/// A shape for a hash.
+pub(super) struct Match {
+    pub(super) shape: Arc<Shape>,
+    /// For each name of the hash its index in the shape, or None if the shape lacks it. Empty if the names have not been searched yet.
+    pub(super) indices: Vec<Option<u16>>,
+}
+
+impl Match {
+    pub(super) fn indices(&self) -> impl Iterator<Item = Option<usize>> {
+        self.indices.iter().map(|index| index.map(usize::from))
+    }
+}
+
+impl From<Arc<Shape>> for Match {
+    #[inline]
+    fn from(shape: Arc<Shape>) -> Match {
+        let indices = Vec::new();
+        Match { shape, indices }
+    }
 }
 
 #[derive(Debug)]
@@ -64,23 +89,32 @@ impl Shapes {
         names: impl ExactSizeIterator<Item = Text<'n>> + Clone,
         hashes: &NameHashes,
         seed: HashSeed,
-    ) -> Option<Arc<Shape>> {
+    ) -> Option<Match> {
         let fingerprint = hashes.fingerprint();
         if let Some(shape) = self.get(fingerprint) {
-            return Some(shape);
+            return Some(shape.into());
         }
         // The two tables of counts are large while names don't repeat, so their cache misses should overlap.
         self.candidates.prefetch(fingerprint);
         let anchors = self.anchors_of(hashes);
-        if !self
+        let similar = self.find_similar(names.clone(), anchors);
+        if similar.is_some() && !self.is_sampled(fingerprint) {
+            return similar;
+        }
+        if self
             .candidates
             .is_worth_shape(fingerprint, hashes.name_bytes)
         {
-            return self.find_similar(names, hashes, anchors, seed);
+            let shape = self.create(names)?;
+            self.enter(fingerprint, &shape);
+            return Some(shape.into());
         }
-        let shape = self.create(names)?;
-        self.enter(fingerprint, &shape);
-        Some(shape)
+        // Hashes whose names never repeat end here.
+        if similar.is_none() && !self.is_frequent(anchors[0], hashes) {
+            return None;
+        }
+        self.grow(similar.as_ref(), names, hashes, anchors[0], seed)
+            .or(similar)
     }
 
     #[inline]

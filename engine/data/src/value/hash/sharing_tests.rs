@@ -273,6 +273,19 @@ fn a_load_shares_the_names_of_hashes_that_have_gained_or_lost_fields() {
 
 #[test]
 #[cfg_attr(miri, ignore = "takes Miri minutes")]
+fn a_name_that_becomes_frequent_after_many_rare_ones_is_shared() {
+    let mut home = Home::default();
+    let with_own_names =
+        |shared, turn: usize| record((0..shared).chain((0..8).map(|at| 100 + turn * 8 + at)));
+    let before = Vec::from_iter((0..2000).map(|turn| home.create(&with_own_names(16, turn), 24)));
+    let after = Vec::from_iter((2000..3000).map(|turn| home.create(&with_own_names(20, turn), 28)));
+    // Four further fields take a byte or two each with shared names, and fifteen without.
+    let added = bytes_of(&after[900..]).saturating_sub(bytes_of(&before[1900..])) / 100;
+    assert!(added < 30, "{added}");
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn names_that_are_frequent_but_seldom_together_cost_nothing() {
     for different in [60, 300, 3000, 30_000] {
         let mut home = Home::default();

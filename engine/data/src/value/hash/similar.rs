@@ -6,10 +6,12 @@
 
 use std::sync::Arc;
 
+use arrayvec::ArrayVec;
+
 use super::candidates::{MIN_REPEATED_BYTES, MIN_REPEATS};
 use super::name_hashes::NameHashes;
 use super::shape::Shape;
-use super::shapes::Shapes;
+use super::shapes::{Match, Shapes};
 use crate::packed::text::Text;
 use crate::table::hash::HashSeed;
 
@@ -21,6 +23,11 @@ const REFERENCE_BYTES: usize = 2;
 const MIN_SAVED_BYTES: isize = 16;
 /// A shape grows to at most twice the names of a hash, and this many more, so that references stay short.
 const SPARE_NAMES: usize = 32;
+/// Number of names in a row that may turn out to be rare. After these only a sample of the hashes with a shape is counted, until a name
+/// is frequent again. Each count is a cache miss.
+const MAX_RARE_NAMES: usize = 4096;
+/// The sample has one of so many hashes.
+const SAMPLED: u64 = 16;
 
 impl Shapes {
     /// Returns the anchors of a hash, and prefetches the count of the first one.
@@ -30,55 +37,70 @@ impl Shapes {
         anchors
     }
 
-    /// Returns a shape that has enough of these names to save memory.
-    #[inline(never)]
+    /// Returns the known shape that saves the most memory in a hash with these names and anchors, if any saves enough.
+    #[inline]
     pub(super) fn find_similar<'n>(
-        &mut self,
+        &self,
         names: impl ExactSizeIterator<Item = Text<'n>> + Clone,
-        hashes: &NameHashes,
         anchors: [u64; ANCHORS],
-        seed: HashSeed,
-    ) -> Option<Arc<Shape>> {
-        let mut best = None;
-        let mut most_saved = MIN_SAVED_BYTES;
+    ) -> Option<Match> {
+        let mut shapes = ArrayVec::<_, ANCHORS>::new();
         for shape in anchors
             .iter()
             .filter_map(|anchor| self.get(key_of(*anchor)))
         {
-            if best.as_ref().is_some_and(|best| Arc::ptr_eq(best, &shape)) {
-                continue;
+            if !shapes.iter().any(|earlier| Arc::ptr_eq(earlier, &shape)) {
+                shapes.push(shape);
             }
-            let saved = saved_bytes(&shape, names.clone());
+        }
+        let (mut best, mut most_saved) = (None, MIN_SAVED_BYTES);
+        for shape in shapes {
+            let (found, saved) = compare(shape, names.clone());
             if saved > most_saved {
-                (best, most_saved) = (Some(shape), saved);
+                (best, most_saved) = (Some(found), saved);
             }
         }
-        // Hashes whose names never repeat end here.
-        if best.is_none()
-            && self.neighbors.count(key_of(anchors[0]), hashes.name_bytes) < MIN_REPEATS
-        {
-            return None;
-        }
-        self.grow(best.as_deref(), names, hashes, anchors[0], seed)
-            .or(best)
+        best
+    }
+
+    /// False if the names of a hash that has a similar shape need not be counted, as such counts have long found nothing.
+    pub(super) fn is_sampled(&mut self, fingerprint: u64) -> bool {
+        // A sum differs also for hashes with the same names, so no set of names is always left out.
+        self.draw = self.draw.rotate_left(7).wrapping_add(fingerprint);
+        self.rare_names < MAX_RARE_NAMES || self.draw.is_multiple_of(SAMPLED)
+    }
+
+    /// Counts the first anchor of a hash that has no similar shape. Returns true if many hashes have had it.
+    pub(super) fn is_frequent(&mut self, anchor: u64, hashes: &NameHashes) -> bool {
+        self.neighbors.count(key_of(anchor), hashes.name_bytes) >= MIN_REPEATS
     }
 
     /// Counts the names that `former` lacks. Returns a shape with the frequent ones, too, once they have cost more than it will.
-    fn grow<'n>(
+    #[inline(never)]
+    pub(super) fn grow<'n>(
         &mut self,
-        former: Option<&Shape>,
+        former: Option<&Match>,
         names: impl ExactSizeIterator<Item = Text<'n>> + Clone,
         hashes: &NameHashes,
         anchor: u64,
         seed: HashSeed,
-    ) -> Option<Arc<Shape>> {
+    ) -> Option<Match> {
         let keys_beside_anchor = hashes.all.iter().map(|hash| hash ^ anchor.rotate_left(32));
+        let mut indices = former.into_iter().flat_map(Match::indices);
+        let former = former.map(|former| &*former.shape);
         let mut frequent = Vec::new();
         let mut repeated_bytes = 0;
-        for ((name, found), key) in with_places(former, names.clone()).zip(keys_beside_anchor) {
-            let Err(place) = found else { continue };
+        // The index after that of the last name which the shape has.
+        let mut place = 0;
+        for (name, key) in names.clone().zip(keys_beside_anchor) {
+            if let Some(index) = indices.next().flatten() {
+                place = index + 1;
+                continue;
+            }
             let repeats = self.neighbors.count(key, name.len());
+            self.rare_names = self.rare_names.saturating_add(1);
             if repeats >= MIN_REPEATS {
+                self.rare_names = 0;
                 repeated_bytes += repeats as usize * saved_by_sharing(name).max(0) as usize;
                 frequent.push((place, name, key));
             }
@@ -97,16 +119,16 @@ impl Shapes {
         if all.len() > 2 * names.len() + SPARE_NAMES {
             return None;
         }
-        let shape = self.create(all.iter().copied())?;
-        if saved_bytes(&shape, names) <= MIN_SAVED_BYTES {
+        let (found, saved) = compare(self.create(all.iter().copied())?, names);
+        if saved <= MIN_SAVED_BYTES {
             return None;
         }
         // A hash that lacks some of the shape's anchors has the next ones instead.
         let anchors: [u64; 2 * ANCHORS] = NameHashes::of(all.iter().copied(), seed).lowest();
         for anchor in anchors.into_iter().take(all.len()) {
-            self.enter(key_of(anchor), &shape);
+            self.enter(key_of(anchor), &found.shape);
         }
-        Some(shape)
+        Some(found)
     }
 }
 
@@ -116,27 +138,24 @@ fn key_of(anchor: u64) -> u64 {
     anchor.wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-/// Each name with its index in the shape. If the shape lacks it, the error is the index after that of the last name which was found.
-fn with_places<'n>(
-    shape: Option<&Shape>,
-    names: impl Iterator<Item = Text<'n>>,
-) -> impl Iterator<Item = (Text<'n>, Result<usize, usize>)> {
-    let mut likely = 0;
-    names.map(move |name| {
-        let index = shape.and_then(|shape| shape.index_near(likely, name));
-        likely = index.map_or(likely, |index| index + 1);
-        (name, index.ok_or(likely))
-    })
-}
-
 /// The least number of bytes that a field saves if its shape has its name.
 fn saved_by_sharing(name: Text<'_>) -> isize {
     name.stored().size() as isize - REFERENCE_BYTES as isize
 }
 
-/// The least number of bytes that a hash with these names saves by the shape. Each name that it stores itself takes one byte more.
-fn saved_bytes<'n>(shape: &Shape, names: impl Iterator<Item = Text<'n>>) -> isize {
-    let saved = with_places(Some(shape), names)
-        .map(|(name, found)| found.map_or(-1, |_| saved_by_sharing(name)));
-    saved.sum()
+/// Searches each name in the shape. Also returns the least number of bytes that a hash with these names saves by that shape. Each
+/// name that it stores itself takes one byte more.
+fn compare<'n>(
+    shape: Arc<Shape>,
+    names: impl ExactSizeIterator<Item = Text<'n>>,
+) -> (Match, isize) {
+    let (mut likely, mut saved) = (0, 0);
+    let indices = names.map(|name| {
+        let index = shape.index_near(likely, name);
+        likely = index.map_or(likely, |index| index + 1);
+        saved += index.map_or(-1, |_| saved_by_sharing(name));
+        index.map(|index| index as u16)
+    });
+    let indices = indices.collect();
+    (Match { shape, indices }, saved)
 }

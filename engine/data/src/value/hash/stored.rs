@@ -1,5 +1,7 @@
 //! Creation of hashes from complete contents: a file, a payload or a single command.
 
+use smallvec::SmallVec;
+
 use super::field_table::FieldTable;
 use super::name_hashes::NameHashes;
 use super::packed::Packed;
@@ -63,7 +65,9 @@ impl Hash {
         if fields as u64 <= rules.limits.hash_max_listpack_entries
             && Packed::can_hold(fields, bytes)
         {
-            let packed = pack_distinct(pairs, bytes, rules)?;
+            // Packing passes the names several times, and each pass would decode the listpack again.
+            let pairs = SmallVec::<_, 16>::from_iter(pairs);
+            let packed = pack_distinct(pairs.iter().copied(), bytes, rules)?;
             let form = if is_timed {
                 Form::Timed(ThinBox::new(Timed::new(packed, expiries)))
             } else {
@@ -109,8 +113,8 @@ pub(super) fn pack_distinct<'t>(
     let names = pairs.clone().map(|(name, _)| name);
     let hashes = NameHashes::of(names.clone(), rules.seed);
     let shapes = rules.shapes.as_deref_mut();
-    let shape = shapes.and_then(|shapes| shapes.find(names.clone(), &hashes, rules.seed));
-    let (packed, is_distinct) = Packed::of(pairs, bytes, shape);
+    let found = shapes.and_then(|shapes| shapes.find(names.clone(), &hashes, rules.seed));
+    let (packed, is_distinct) = Packed::of(pairs, bytes, found);
     (is_distinct || hashes.prove_distinct(names)).then_some(packed)
 }
 
