@@ -155,16 +155,18 @@ struct Stretch {
     len: u32,
 }
 
-/// Dynamic-programming table of LCS: `lengths[i * (b.len() + 1) + j]` is the length of the longest common subsequence of
-/// the first `i` bytes of `a` and the first `j` bytes of `b`.
+/// The dynamic-programming table of LCS, with one bit for each cell, as in Hyyrö's "Bit-parallel LCS-length computation revisited".
+///
+/// Row `i` is for the first `i` bytes of `a`. Its bit `j` is 0 if their longest common subsequence with the first `j` bytes of `b` grows
+/// by the next byte of `b`. The unused bits of a row's last word are 1.
 struct Table<'s> {
     a: &'s [u8],
     b: &'s [u8],
-    lengths: Vec<u32>,
+    rows: Vec<u64>,
 }
 
 impl<'s> Table<'s> {
-    /// Computes the table. Errors: a string is too long, or the table would take more than `memory` bytes.
+    /// Computes the table. Errors: a string is too long, or the table of Redis would take more than `memory` bytes.
     fn fill(a: &'s [u8], b: &'s [u8], memory: u64) -> Result<Self, CommandError> {
         const TOO_MUCH: CommandError = CommandError::new(
             "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len",
@@ -176,34 +178,44 @@ impl<'s> Table<'s> {
         if a.len().max(b.len()) >= u32::MAX as usize - 1 {
             return Err(TOO_LONG);
         }
-        let width = b.len() + 1;
-        let cells = (a.len() + 1).checked_mul(width).ok_or(NO_MEMORY)?;
+        // The limit is that of Redis, whose cells have four bytes. It also bounds the time.
+        let cells = (a.len() + 1).checked_mul(b.len() + 1).ok_or(NO_MEMORY)?;
         if cells as u64 > memory / size_of::<u32>() as u64 {
             return Err(TOO_MUCH);
         }
-        let mut lengths = Vec::new();
-        lengths.try_reserve_exact(cells).map_err(|_| NO_MEMORY)?;
-        lengths.resize(cells, 0);
-        for (row, byte) in a.iter().enumerate() {
-            let (above, below) = lengths.split_at_mut((row + 1) * width);
-            let (above, below) = (&above[row * width..], &mut below[..width]);
-            for (column, other) in b.iter().enumerate() {
-                below[column + 1] = if byte == other {
-                    above[column] + 1
-                } else {
-                    above[column + 1].max(below[column])
-                };
+        let width = b.len().div_ceil(64);
+        let places = places_in(b, a);
+        let mut rows = Vec::new();
+        rows.try_reserve_exact((a.len() + 1) * width)
+            .map_err(|_| NO_MEMORY)?;
+        rows.resize(width, u64::MAX);
+        for byte in a {
+            let mut carry = false;
+            for equal in &places[usize::from(*byte)] {
+                let above = rows[rows.len() - width];
+                let sum;
+                (sum, carry) = above.carrying_add(above & equal, carry);
+                rows.push(sum | above & !equal);
             }
         }
-        Ok(Table { a, b, lengths })
+        Ok(Table { a, b, rows })
     }
 
-    fn at(&self, i: usize, j: usize) -> u32 {
-        self.lengths[i * (self.b.len() + 1) + j]
+    fn row(&self, i: usize) -> &[u64] {
+        let width = self.b.len().div_ceil(64);
+        &self.rows[i * width..][..width]
+    }
+
+    /// True if the first `i` bytes of `a` have more in common with `b` up to and including its byte `j` than without that byte.
+    fn grows_at(&self, i: usize, j: usize) -> bool {
+        self.row(i)[j / 64] >> (j % 64) & 1 == 0
     }
 
     fn total(&self) -> u32 {
-        self.at(self.a.len(), self.b.len())
+        self.row(self.a.len())
+            .iter()
+            .map(|word| word.count_zeros())
+            .sum()
     }
 
     /// Calls `found` with the positions of each matching byte of one longest common subsequence, from its end to its
@@ -214,7 +226,7 @@ impl<'s> Table<'s> {
             if self.a[i - 1] == self.b[j - 1] {
                 (i, j) = (i - 1, j - 1);
                 found(i, j);
-            } else if self.at(i - 1, j) > self.at(i, j - 1) {
+            } else if self.grows_at(i, j - 1) {
                 i -= 1;
             } else {
                 j -= 1;
@@ -248,6 +260,44 @@ impl<'s> Table<'s> {
         });
         if let Some(stretch) = current {
             ended(stretch);
+        }
+    }
+}
+
+/// For each byte that occurs in `wanted`, one bit for each byte of `text`, which is 1 if the two are equal.
+fn places_in(text: &[u8], wanted: &[u8]) -> [Vec<u64>; 256] {
+    let mut places = [const { Vec::new() }; 256];
+    for byte in wanted {
+        places[usize::from(*byte)].resize(text.len().div_ceil(64), 0);
+    }
+    for (at, byte) in text.iter().enumerate() {
+        if let Some(word) = places[usize::from(*byte)].get_mut(at / 64) {
+            *word |= 1 << (at % 64);
+        }
+    }
+    places
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn the_bits_are_the_differences_of_the_plain_table(a in vec(0..4_u8, 0..150), b in vec(1..6_u8, 0..200)) {
+            let table = Table::fill(&a, &b, u64::MAX).expect("the strings are short");
+            let mut lengths = vec![0_u32; b.len() + 1];
+            for (i, byte) in a.iter().enumerate() {
+                let above = lengths.clone();
+                for (j, other) in b.iter().enumerate() {
+                    lengths[j + 1] = if byte == other { above[j] + 1 } else { above[j + 1].max(lengths[j]) };
+                    prop_assert_eq!(table.grows_at(i + 1, j), lengths[j + 1] > lengths[j]);
+                }
+            }
+            prop_assert_eq!(table.total(), lengths[b.len()]);
+            prop_assert_eq!(table.text().len(), table.total() as usize);
         }
     }
 }
