@@ -47,7 +47,7 @@ fn pfadd(
     );
     let Some(mut string) = context.edit_string(key)? else {
         let mut bytes = hyperloglog::empty();
-        let (changed, result) = add_all(&mut bytes, args, sparse_max);
+        let (changed, result) = add_all(&mut bytes, &args.skip(2), sparse_max);
         result?;
         hyperloglog::forget(&mut bytes);
         context.put(key, raw(bytes), Ttl::Clear, EVENT);
@@ -55,9 +55,18 @@ fn pfadd(
         reply.integer(1);
         return Ok(());
     };
-    string.get().with_bytes(hyperloglog::encoding)?;
+    // Mutable access makes a copy of the whole sketch for the undo of a script, or for a running snapshot.
+    let elements = args.skip(2);
+    let passed = string
+        .get()
+        .with_bytes(|bytes| hyperloglog::count_without_effect(bytes, elements.iter()))?;
+    if passed > 0 && passed == elements.len() {
+        string.leave();
+        reply.integer(0);
+        return Ok(());
+    }
     let bytes = string.bytes_mut();
-    let (changed, result) = add_all(bytes, args, sparse_max);
+    let (changed, result) = add_all(bytes, &elements.skip(passed), sparse_max);
     if changed > 0 {
         hyperloglog::forget(bytes);
         string.counts(changed);
@@ -74,11 +83,11 @@ fn pfadd(
 /// Adds all elements. Returns the number of those that changed a register.
 fn add_all(
     bytes: &mut Vec<u8>,
-    args: &Args<'_>,
+    elements: &Args<'_>,
     sparse_max: usize,
 ) -> (usize, Result<(), Problem>) {
     let mut changed = 0;
-    for element in args.skip(2).iter() {
+    for element in elements.iter() {
         match hyperloglog::add(bytes, element, sparse_max) {
             Ok(raised) => changed += usize::from(raised),
             Err(problem) => return (changed, Err(problem)),

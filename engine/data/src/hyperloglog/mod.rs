@@ -77,6 +77,17 @@ pub fn encoding(bytes: &[u8]) -> Result<Encoding, Problem> {
     }
 }
 
+/// Number of the first `elements` that are quickly seen to change no register. In a dense sketch that is true of most elements.
+pub fn count_without_effect<'e>(
+    bytes: &[u8],
+    elements: impl Iterator<Item = &'e [u8]>,
+) -> Result<usize, Problem> {
+    let is_dense = encoding(bytes)? == Encoding::Dense;
+    let has_no_effect =
+        |element: &&[u8]| is_dense && dense::reaches(&bytes[HEADER..], RegisterRank::of(element));
+    Ok(elements.take_while(has_no_effect).count())
+}
+
 /// Adds an element. Returns true if a register changed; the caller must then invalidate the cached cardinality. A
 /// sparse sketch becomes dense if it would exceed `sparse_max` bytes, or if a rank is too high for the sparse encoding.
 pub fn add(bytes: &mut Vec<u8>, element: &[u8], sparse_max: usize) -> Result<bool, Problem> {
