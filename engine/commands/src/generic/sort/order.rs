@@ -12,7 +12,7 @@ use std::cmp::Ordering;
 const NO_NUMBER: CommandError =
     CommandError::new("ERR One or more scores can't be converted into double");
 
-/// Sort key of an element: the number's order, or the first 8 bytes of a text. It decides most comparisons without a look at
+/// Sort key of an element: the number's order, or the first 8 bytes of a text, inverted for DESC. It decides most comparisons without a look at
 /// the element.
 #[derive(Clone, Copy)]
 struct Item {
@@ -52,7 +52,7 @@ pub(super) fn arrange(
             None => order_of(0.0),
         };
         items.push(Item {
-            key,
+            key: if options.descending { !key } else { key },
             number: number as u32,
         });
     }
@@ -60,17 +60,17 @@ pub(super) fn arrange(
         true => order.reverse(),
         false => order,
     };
-    let compare = |one: &Item, other: &Item| {
+    let break_tie = |one: &Item, other: &Item| {
         let (a, b) = (one.number as usize, other.number as usize);
-        let by_rest = || match options.alphabetic {
+        let by_rest = match options.alphabetic {
             true => weight(a).cmp(&weight(b)),
             false => elements.at(a).cmp(elements.at(b)),
         };
         // Elements that are equal in every respect keep their order (stable sort).
-        direction(one.key.cmp(&other.key).then_with(by_rest)).then(a.cmp(&b))
+        direction(by_rest).then(a.cmp(&b))
     };
     let (offset, count) = options.window(items.len());
-    let window = select(&mut items, offset, count, compare);
+    let window = select(&mut items, offset, count, &break_tie);
     Ok(window
         .iter()
         .map(|item| elements.at(item.number as usize))
@@ -78,22 +78,25 @@ pub(super) fn arrange(
 }
 
 /// Sorts only the selected range, after a partial selection.
-fn select(
-    items: &mut [Item],
+fn select<'i>(
+    items: &'i mut [Item],
     offset: usize,
     count: usize,
-    compare: impl Fn(&Item, &Item) -> Ordering,
-) -> &[Item] {
+    break_tie: &dyn Fn(&Item, &Item) -> Ordering,
+) -> &'i [Item] {
+    // Without the rare part, the comparison is short enough to become a part of the sorting loop.
+    let compare =
+        |one: &Item, other: &Item| one.key.cmp(&other.key).then_with(|| break_tie(one, other));
     let end = offset + count;
     if count == 0 {
         return &[];
     }
     if end < items.len() {
-        items.select_nth_unstable_by(end - 1, &compare);
+        items.select_nth_unstable_by(end - 1, compare);
     }
     let items = &mut items[..end];
     if offset > 0 {
-        items.select_nth_unstable_by(offset, &compare);
+        items.select_nth_unstable_by(offset, compare);
     }
     let window = &mut items[offset..];
     window.sort_unstable_by(compare);
