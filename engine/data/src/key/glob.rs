@@ -67,6 +67,17 @@ pub fn matches_counting(
                 continue;
             }
             [] => {}
+            rest @ [first, ..] if first == byte && is_literal(*first) => {
+                let pairs = rest.iter().zip(&text[seen..]);
+                let len = pairs
+                    .take_while(|(own, other)| own == other && is_literal(**own))
+                    .count();
+                if !read(len) {
+                    return false;
+                }
+                (at, seen) = (at + len, seen + len);
+                continue;
+            }
             rest => {
                 let (matched, len) = one(rest, *byte, case);
                 if !read(len) {
@@ -97,9 +108,17 @@ pub fn matches_counting(
 #[inline(always)]
 fn misfits(pattern: &[u8], text: &[u8], case: Case) -> usize {
     match (pattern, case) {
-        ([] | [b'*' | b'?' | b'[' | b'\\', ..], _) | (_, Case::Ignore) => 0,
-        ([literal, ..], Case::Exact) => text.iter().take_while(|byte| *byte != literal).count(),
+        ([first, ..], Case::Exact) if is_literal(*first) => {
+            text.iter().take_while(|byte| *byte != first).count()
+        }
+        _ => 0,
     }
+}
+
+/// True if a byte of a pattern stands for itself.
+#[inline(always)]
+fn is_literal(byte: u8) -> bool {
+    !matches!(byte, b'*' | b'?' | b'[' | b'\\')
 }
 
 /// Matches `byte` against the first element of `pattern`, which is not a `*`. Also returns the length of the element.
