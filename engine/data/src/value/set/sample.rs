@@ -60,9 +60,19 @@ impl Set {
             }
             return chosen;
         }
-        let mut all: Vec<Element<'_>> = self.iter().collect();
+        let mut all = self.listed();
         shuffle_front(&mut all, count, random);
         all.truncate(count);
+        all
+    }
+
+    /// All members. The form is examined once, and not for each of them.
+    fn listed(&self) -> Vec<Element<'_>> {
+        let mut all = Vec::with_capacity(self.len());
+        match self.listpack() {
+            Some(pack) => all.extend(pack),
+            None => all.extend(self.iter()),
+        }
         all
     }
 
@@ -81,7 +91,7 @@ impl Set {
             _ => false,
         };
         if lists_all {
-            let all: Vec<Element<'_>> = self.iter().collect();
+            let all = self.listed();
             (0..count).for_each(|_| visit(all[random.below(all.len() as u64) as usize]));
             return;
         }
@@ -148,21 +158,24 @@ impl Set {
 
     /// Removes `count` random members from an intset or listpack in one pass.
     fn pop_of_few(&mut self, count: usize, random: &mut Random) -> PackedMembers {
-        let all: Vec<Element<'_>> = self.iter().collect();
+        let all = self.listed();
         let mut order: Vec<usize> = (0..all.len()).collect();
         shuffle_front(&mut order, count, random);
         let taken = order[..count].iter().map(|index| all[*index]).collect();
-        let staying = &mut order[count..];
-        staying.sort_unstable();
-        let staying = staying.iter().map(|index| all[*index]);
+        let mut stays = vec![true; all.len()];
+        order[..count]
+            .iter()
+            .for_each(|index| stays[*index] = false);
+        let staying = all
+            .iter()
+            .zip(&stays)
+            .filter_map(|(member, stays)| stays.then_some(*member));
         *self = if self.is_intset() {
             let numbers: Vec<i64> = staying.filter_map(|member| member.as_int()).collect();
             Set::intset_of(&numbers, Width::Two)
         } else {
-            let mut pack = Listpack::new();
-            staying.for_each(|member| pack.push_back(member));
             Set {
-                form: Form::Listpack(pack),
+                form: Form::Listpack(Listpack::of(staying)),
             }
         };
         taken
