@@ -138,7 +138,14 @@ pub struct CommandTable {
     /// Rows by the number of their [`Known`].
     known: Vec<Option<CommandId>>,
     /// The reply of COMMAND in RESP2 and in RESP3, once a client has asked for it. Clients of a cluster do on each connection.
-    pub(crate) descriptions: [OnceLock<Box<[u8]>>; 2],
+    pub(crate) descriptions: [OnceLock<Descriptions>; 2],
+}
+
+/// The reply of COMMAND.
+pub(crate) struct Descriptions {
+    pub(crate) bytes: Box<[u8]>,
+    /// The part of `bytes` that describes a command, by the number of that command. None for a subcommand.
+    pub(crate) parts: Vec<Option<Range<usize>>>,
 }
 
 /// Invariant: it is null, or comes from a `&'static CommandTable`.

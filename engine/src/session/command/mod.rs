@@ -11,9 +11,9 @@ use crate::command::head::{Head, Route};
 use crate::command::help::Help;
 use crate::command::listing::listed;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, SessionHandler};
-use crate::command::table::table;
+use crate::command::table::{Descriptions, table};
 use crate::command::traits::Secrets;
-use crate::resp::reply::ReplyWriter;
+use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::session::{Done, Stateless};
 pub use docs::explain;
 
@@ -172,18 +172,22 @@ const LIST: Command = row(
     .optional()]),
 );
 
-fn all(_: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let protocol = reply.protocol();
-    let describe_all = || {
-        let mut bytes = Vec::new();
-        let mut writer = ReplyWriter::new(&mut bytes, protocol);
-        writer.array(table().top_level().count());
+fn descriptions(protocol: Protocol) -> &'static Descriptions {
+    table().descriptions[protocol as usize].get_or_init(|| {
+        let (mut bytes, mut parts) = (Vec::new(), vec![None; table().ids().count()]);
+        ReplyWriter::new(&mut bytes, protocol).array(table().top_level().count());
         for id in table().top_level() {
-            describe::describe(id, &mut writer);
+            let start = bytes.len();
+            describe::describe(id, &mut ReplyWriter::new(&mut bytes, protocol));
+            parts[id.index()] = Some(start..bytes.len());
         }
-        bytes.into_boxed_slice()
-    };
-    reply.raw(table().descriptions[protocol as usize].get_or_init(describe_all));
+        let bytes = bytes.into_boxed_slice();
+        Descriptions { bytes, parts }
+    })
+}
+
+fn all(_: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    reply.raw(&descriptions(reply.protocol()).bytes);
     Ok(())
 }
 
@@ -198,9 +202,11 @@ fn info(args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
         return all(args, reply);
     }
     reply.array(names.len());
+    let Descriptions { bytes, parts } = descriptions(reply.protocol());
     for name in names.iter() {
-        match listed(name) {
-            Some(id) => describe::describe(id, reply),
+        match listed(name).map(|id| (id, parts[id.index()].clone())) {
+            Some((_, Some(part))) => reply.raw(&bytes[part]),
+            Some((subcommand, None)) => describe::describe(subcommand, reply),
             None => reply.null(),
         }
     }
