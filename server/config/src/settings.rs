@@ -96,8 +96,8 @@ impl Settings {
 
     /// Under such a limit an allocation would fail before anything is evicted or refused.
     fn conflict_with_address_space(&self) -> Option<(&'static str, &'static str)> {
-        let usable = crate::resources::usable_address_space()?;
-        (usable < self.memory.maxmemory.bytes()).then_some((
+        let limit = self.memory.maxmemory.bytes();
+        (limit > 0 && crate::resources::usable_address_space()? < limit).then_some((
             "maxmemory",
             "it is above the limit of address space. Lower it, or raise `ulimit -v` and `ulimit -d` (LimitAS= and LimitDATA= of systemd)",
         ))
