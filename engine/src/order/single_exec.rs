@@ -13,6 +13,7 @@ use crate::command::execute::execute_in;
 use crate::command::table::{CommandId, table};
 use crate::effect::log_form::EntryPosition;
 use crate::resp::reply::{Protocol, ReplyWriter};
+use crate::shard::MOST_PREFETCHED;
 use crate::shard::context::ShardContext;
 
 impl Core {
@@ -112,7 +113,7 @@ impl Core {
     pub fn run_exec<'a>(
         &mut self,
         request: &Request,
-        commands: impl Iterator<Item = (Prepared, Args<'a>)>,
+        mut commands: impl ExactSizeIterator<Item = (Prepared, Args<'a>)> + Clone,
         out: &mut Vec<u8>,
         mut note_reply: impl FnMut(CommandId, &[u8]),
     ) {
@@ -120,7 +121,19 @@ impl Core {
         let paused = self.shard_ref().meter.pause();
         self.begin_own();
         self.shard().meter.start();
-        for ((prepared, args), unit) in commands.zip(0..) {
+        // The keys of a short transaction were prefetched with the batch that has queued its commands.
+        let is_long = commands.len() > MOST_PREFETCHED;
+        for unit in 0.. {
+            if is_long && (unit as usize).is_multiple_of(MOST_PREFETCHED) {
+                let keys = commands
+                    .clone()
+                    .take(MOST_PREFETCHED)
+                    .filter_map(|(prepared, _)| prepared.key);
+                self.shard_ref().prefetch(keys.map(|key| (request.db, key)));
+            }
+            let Some((prepared, args)) = commands.next() else {
+                break;
+            };
             let (command, shard) = (prepared.command.id, &mut self.participant.shard);
             let (start, changes) = (out.len(), shard.changes);
             shard.log.position = EntryPosition::Unit(self.participant.now.unit(), unit);

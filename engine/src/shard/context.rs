@@ -19,7 +19,7 @@ use smallvec::SmallVec;
 use super::access;
 pub use super::caller::{Caller, UserTicket};
 use super::clock::LifetimeStart;
-use super::known_key::{KnownKey, MAX_KNOWN_KEYS};
+use super::known_key::KnownKey;
 use super::owned_slots::OwnedSlots;
 use super::{DbIndex, Shard};
 use crate::command::args::Args;
@@ -578,7 +578,9 @@ impl<'a> ShardContext<'a> {
         (first, width): (usize, usize),
         handler: impl FnOnce(&mut ShardContext<'_>) -> T,
     ) -> T {
-        let end = args.len().min(first + MAX_KNOWN_KEYS * width);
+        /// The memory of so many keys stays in the processor's second cache until their turn.
+        const MOST_KEYS: usize = 2048;
+        let end = args.len().min(first + MOST_KEYS * width);
         if end <= first + self.known.len().max(1) * width {
             return handler(self);
         }

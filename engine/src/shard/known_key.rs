@@ -3,7 +3,7 @@
 use crate::key::slot::Slot;
 use crate::keyspace::key::Key;
 
-/// Most keys of one command that are hashed and prefetched in advance. More would evict each other from the cache.
+/// Most keys of one command whose hashes its shard takes over from the sender.
 pub(crate) const MAX_KNOWN_KEYS: usize = 128;
 
 /// Slot and hash of a key. All cores hash with one seed, so these travel with their command.

@@ -9,6 +9,7 @@ use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
+use engine::table::ahead::prefetching_in;
 use engine::value::Type;
 use engine::value::hash::Hash;
 
@@ -100,7 +101,7 @@ fn hmget(
     let hash = context.read_as::<Hash>(args.at(1))?;
     reply.array(args.len() - 2);
     let mut lookup = hash.map(|hash| hash.lookup(args.len() - 2, now));
-    for name in args.skip(2).iter() {
+    for name in prefetching_in(hash, args.skip(2).iter()) {
         let field = lookup.as_mut().and_then(|get| get(name));
         reply_field(reply, field.map(|(value, _)| value));
     }

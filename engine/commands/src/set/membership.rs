@@ -10,6 +10,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::packed::element::Element;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
+use engine::table::ahead::prefetching_in;
 use engine::value::Type;
 use engine::value::collection::Collection;
 use engine::value::set::Set;
@@ -95,7 +96,7 @@ fn has_each(
     let members = args.skip(2);
     reply.array(members.len());
     let mut lookup = set.map(|set| set.lookup(members.len()));
-    for member in members.iter().map(Element::Bytes) {
+    for member in prefetching_in(set, members.iter()).map(Element::Bytes) {
         reply.count(
             lookup
                 .as_mut()

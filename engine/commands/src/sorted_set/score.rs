@@ -8,6 +8,7 @@ use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
+use engine::table::ahead::prefetching_in;
 use engine::value::sorted_set::SortedSet;
 
 pub(super) const ZSCORE: Command = Command {
@@ -67,7 +68,7 @@ fn zmscore(
     let members = args.skip(2);
     reply.array(members.len());
     let mut lookup = set.map(|set| set.lookup(members.len()));
-    for member in members.iter() {
+    for member in prefetching_in(set, members.iter()) {
         write_score(reply, lookup.as_mut().and_then(|score| score(member)));
     }
     Ok(())

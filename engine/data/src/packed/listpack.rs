@@ -26,6 +26,7 @@ pub use search::{Finder, searches_to_prepare};
 
 use super::element::{self, Element, backlen_size, unpack_backlen};
 use crate::defrag::Mover;
+use crate::table::cell::prefetch_bytes;
 use crate::thin::ThinBytes;
 
 const HEADER: usize = 6;
@@ -183,19 +184,31 @@ impl Listpack {
 
     /// Returns the cursor of the element at `index`, counted from 0. Walks from the nearer end if the count is known.
     pub fn seek(&self, index: usize) -> Option<Cursor> {
+        /// Mean size of the elements in bytes from which a walk passes most cache lines without reading them.
+        const LONG_ELEMENT: usize = 128;
         let len = match self.counted() {
             UNKNOWN => usize::MAX,
             count => usize::from(count),
         };
-        if index >= len {
+        // Each element has more than one byte.
+        if index >= len.min(self.bytes().len()) {
             return None;
         }
+        // Each step needs the result of the one before, so the cache misses of a walk would not overlap by themselves.
+        let bytes = self.bytes();
+        let walked = if bytes.len() / LONG_ELEMENT < len {
+            bytes
+        } else {
+            &[]
+        };
+        let (before_it, from_it) = walked.split_at(walked.len() * index / len);
         if len == usize::MAX || index <= len / 2 {
+            prefetch_bytes(before_it);
             let mut elements = self.iter();
             elements.advance(index);
             return elements.cursor();
         }
-        let bytes = self.bytes();
+        prefetch_bytes(from_it);
         Some(Cursor::new(
             (index..len).fold(self.end(), |at, _| before(bytes, at)),
         ))

@@ -78,6 +78,12 @@ pub fn prefetch(memory: *const u8) {
     let _ = memory;
 }
 
+/// Prefetches the cache lines of some bytes.
+#[inline]
+pub fn prefetch_bytes(bytes: &[u8]) {
+    bytes.chunks(64).for_each(|line| prefetch(line.as_ptr()));
+}
+
 /// Prefetches all cache lines of a value, so that their misses overlap.
 #[inline]
 pub fn prefetch_whole<T>(value: &T) {

@@ -19,6 +19,7 @@
 //! seed, so a value can move to any shard. An item's destructor runs only when the table drops the item or returns it
 //! to the caller.
 
+pub mod ahead;
 pub(crate) mod bare_table;
 pub mod cell;
 mod directory;

@@ -1,5 +1,8 @@
 //! Hash table of one collection. It stores its hash seed and supports scans by cursor.
 
+use arrayvec::ArrayVec;
+
+use super::ahead::BATCH;
 use super::bare_table::BareTable;
 use super::hash::{HashSeed, Probe};
 use super::item::{Item, measured};
@@ -66,6 +69,17 @@ impl<I: Item + Clone> Table<I> {
     #[inline]
     pub fn get(&self, key: &[u8]) -> Option<I::Ref<'_>> {
         self.bare.get(self.probe(key))
+    }
+
+    /// Prefetches the buckets and then the items for [a batch](super::ahead) of lookups with these hashes.
+    #[inline]
+    pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
+        let hashes = hashes
+            .take(BATCH)
+            .inspect(|hash| self.bare.prefetch_bucket(*hash));
+        for hash in ArrayVec::<u64, BATCH>::from_iter(hashes) {
+            self.bare.segment(hash).prefetch_item(hash);
+        }
     }
 
     /// Returns the item with this key for changes. A change of its size must be reported by [`Table::resized`].

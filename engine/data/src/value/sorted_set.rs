@@ -26,6 +26,7 @@ use crate::packed::listpack::Listpack;
 use crate::packed::text::Text;
 use crate::ranked::member::MemberBox;
 use crate::table::HashSeed;
+use crate::table::ahead::Prefetch;
 use crate::table::past::PastReads;
 use crate::thin::ThinBox;
 use crate::value::Encoding;
@@ -49,6 +50,15 @@ enum Form {
     /// A few members, of which one is or was too long for Redis's listpack. Outside the process it is a skiplist.
     Few(Packed),
     Indexed(ThinBox<Indexed>),
+}
+
+impl Prefetch for SortedSet {
+    #[inline]
+    fn prefetch(&self, members: &[&[u8]]) {
+        if let Form::Indexed(indexed) = &self.0 {
+            indexed.prefetch(members);
+        }
+    }
 }
 
 impl SortedSet {

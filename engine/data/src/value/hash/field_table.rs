@@ -51,6 +51,11 @@ impl FieldTable {
         self.fields.get(name)
     }
 
+    pub(super) fn prefetch(&self, names: &[&[u8]]) {
+        self.fields
+            .prefetch(names.iter().map(|name| self.hash(name)));
+    }
+
     pub(super) fn seed(&self) -> HashSeed {
         self.fields.seed()
     }

@@ -10,6 +10,7 @@ use super::stored::pack_distinct;
 use super::timed::Timed;
 use super::{Form, Hash, NewExpiry, Rules, is_alive, suits_wide};
 use crate::packed::text::Text;
+use crate::table::ahead::Prefetch;
 use crate::thin::ThinBox;
 use crate::time::UnixMillis;
 use crate::value::collection::Collection;
@@ -29,6 +30,15 @@ pub enum Fate {
     Removed,
     /// The field gets this expiry, or none.
     Expires(Option<UnixMillis>),
+}
+
+impl Prefetch for Hash {
+    #[inline]
+    fn prefetch(&self, names: &[&[u8]]) {
+        if let Form::Table(table) = &self.form {
+            table.prefetch(names);
+        }
+    }
 }
 
 impl Hash {

@@ -39,6 +39,8 @@ use crate::packed::element::Element;
 use crate::packed::intset::Width;
 use crate::packed::listpack::Listpack;
 use crate::table::Table;
+use crate::table::ahead::Prefetch;
+use crate::table::hash::hash;
 use crate::table::member::Member;
 use crate::table::past::PastReads;
 use crate::thin::ThinBox;
@@ -82,6 +84,20 @@ struct LongIntset {
     numbers: Tree,
     /// As [`Block::intset_width`].
     width: Width,
+}
+
+impl Prefetch for Set {
+    #[inline]
+    fn prefetch(&self, members: &[&[u8]]) {
+        let table = match &self.form {
+            Form::Table(table) => Some(table),
+            Form::Mixed(mixed) => mixed.texts.as_ref(),
+            _ => None,
+        };
+        if let Some(table) = table {
+            table.prefetch(members.iter().map(|member| hash(member, table.seed())));
+        }
+    }
 }
 
 impl Set {

@@ -12,6 +12,7 @@ use crate::packed::text::Text;
 use crate::ranked::member::{MemberBox, MemberMut};
 use crate::ranked::name::NameBuffer;
 use crate::ranked::{LexBound, MemberPtr, Tree};
+use crate::table::hash::hash;
 use crate::table::past::PastReads;
 use crate::table::{HashSeed, Table};
 use std::ops::Range;
@@ -72,6 +73,15 @@ impl Indexed {
     pub(super) fn score(&self, member: &[u8]) -> Option<f64> {
         let member = self.table.get(NameBuffer::default().name_of(member))?;
         Some(member.score())
+    }
+
+    pub(super) fn prefetch(&self, members: &[&[u8]]) {
+        let mut buffer = NameBuffer::default();
+        self.table.prefetch(
+            members
+                .iter()
+                .map(|member| hash(buffer.name_of(member), self.seed())),
+        );
     }
 
     #[inline]
