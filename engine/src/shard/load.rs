@@ -7,11 +7,10 @@ use crate::time::UnixMillis;
 use crate::value::{NewValue, Value};
 
 impl Shard {
-    /// Stores a key with its access bits in a database, which must exist. Returns true if the key existed. `keys_per_slot` is the mean
-    /// that the file has announced for the database, or 0.
+    /// Stores a key with its access bits in a database, which must exist. Returns true if the key existed.
     pub fn load(
         &mut self,
-        (db, keys_per_slot): (u32, u16),
+        db: u32,
         key: &[u8],
         mut value: Value,
         expiry: Option<UnixMillis>,
@@ -24,8 +23,6 @@ impl Shard {
         let value = NewValue::Owned(value);
         self.keep_for_queries(db, key);
         let was_there = self.database_mut(db).put(key, value, expiry, access);
-        self.database_mut(db)
-            .expect_keys(key.slot(), keys_per_slot.into());
         self.collect_discarded(db);
         self.index_key(db, key, super::indexes::Cause::Load);
         if is_series {

@@ -88,7 +88,7 @@ mod tests {
 
     fn load(shard: &mut Shard, key: &[u8]) {
         let value = Value::String(StringValue::Raw(b"1".to_vec()));
-        shard.load((0, 0), key, value, None, 0);
+        shard.load(0, key, value, None, 0);
     }
 
     fn holds(shard: &Shard, key: &[u8]) -> bool {

@@ -35,7 +35,6 @@ pub struct Batch {
 #[derive(Clone, Copy, Debug)]
 struct Item {
     db: u32,
-    keys_per_slot: u16,
     expiry: Option<UnixMillis>,
     usage: Option<RawUsage>,
     layout: ValueType,
@@ -125,7 +124,6 @@ impl Batch {
         self.size = self.bytes.len();
         self.keys.push(Item {
             db: key.db,
-            keys_per_slot: key.keys_per_slot,
             expiry: key.expiry,
             usage: key.usage,
             layout: key.layout,
@@ -236,13 +234,7 @@ impl Batch {
         };
         let access = item.usage.and_then(|usage| usage.access(&limits, now));
         let access = access.unwrap_or_else(|| access::fresh(&limits, now));
-        let was_there = shard.load(
-            (item.db, item.keys_per_slot),
-            key,
-            value,
-            item.expiry,
-            access,
-        );
+        let was_there = shard.load(item.db, key, value, item.expiry, access);
         if was_there && duplicates == Duplicates::Refuse {
             let key = String::from_utf8_lossy(key).into_owned();
             return Err(LoadFault::DuplicateKey(key, item.db));

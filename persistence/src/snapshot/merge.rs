@@ -129,7 +129,6 @@ impl<W: Write> Merge<W> {
             .ok_or(LoadFault::Signature)?;
         let raw = RawKey {
             db: 0,
-            keys_per_slot: 0,
             expiry,
             usage: None,
             key: key.into(),

@@ -6,13 +6,11 @@
 use crate::rdb::payload::layout_of;
 use crate::rdb::values::hash_template::{REFERRING, Templates};
 use crate::rdb::values::{self, Maker};
-use engine::key::slot::Slot;
 use engine::limits::{AccessPolicy, Limits};
 use engine::search::schema::{Definition, WordLists};
 use engine::shard::access;
 use engine::value::Value;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::io::Read;
 use std::ops::Range;
 
@@ -121,8 +119,6 @@ fn skip_first_part(
 pub struct RawKey<'a> {
     /// Number of its database.
     pub db: u32,
-    /// Mean number of keys in a slot of that database, as the file has announced it. It is 0 without an announcement, and may be wrong.
-    pub keys_per_slot: u16,
     /// Expiry of the key.
     pub expiry: Option<UnixMillis>,
     /// Usage of the key.
@@ -251,8 +247,6 @@ pub struct SnapshotReader<R: Read> {
     databases: u32,
     db: u32,
     attributes: Attributes,
-    /// [`RawKey::keys_per_slot`] by the number of the database. Darter announces all sizes before the first key.
-    keys_per_slot: BTreeMap<u32, u16>,
     templates: Templates,
     /// The last value that is not a part of the buffer.
     unpacked: Vec<u8>,
@@ -281,7 +275,6 @@ impl<R: Read> SnapshotReader<R> {
             version: Version::V10,
             databases,
             db: 0,
-            keys_per_slot: BTreeMap::new(),
             attributes: Attributes::default(),
             templates: Templates::default(),
             unpacked: Vec::new(),
@@ -395,7 +388,6 @@ impl<R: Read> SnapshotReader<R> {
                     };
                     return Ok(Record::Key(RawKey {
                         db: self.db,
-                        keys_per_slot: self.keys_per_slot.get(&self.db).copied().unwrap_or(0),
                         expiry,
                         usage,
                         key: match name {
@@ -421,7 +413,6 @@ impl<R: Read> SnapshotReader<R> {
                 databases: self.databases,
                 version: self.version,
                 bytes: &self.buffer[self.at..],
-                keys_per_slot: &mut self.keys_per_slot,
                 templates: &mut self.templates,
                 splits: self.splits,
                 split: &mut self.split,
@@ -527,7 +518,6 @@ struct RecordContext<'a> {
     version: Version,
     /// The buffer from the start of the record on.
     bytes: &'a [u8],
-    keys_per_slot: &'a mut BTreeMap<u32, u16>,
     templates: &'a mut Templates,
     splits: fn(ValueType) -> bool,
     split: &'a mut Option<Split>,
@@ -555,11 +545,7 @@ impl RecordContext<'_> {
                 }
                 self.db = db;
             }
-            opcode::RESIZE_DB => {
-                let (keys, _expiring) = (reader.number()?, reader.number()?);
-                let mean = u16::try_from(keys / u64::from(Slot::COUNT));
-                self.keys_per_slot.insert(self.db, mean.unwrap_or(u16::MAX));
-            }
+            opcode::RESIZE_DB => (0..2).try_for_each(|_| reader.number().map(drop))?,
             opcode::SLOT_INFO => (0..3).try_for_each(|_| reader.number().map(drop))?,
             opcode::EXPIRE_MILLIS => self.attributes.expiry = Some(UnixMillis(reader.millis()?)),
             opcode::EXPIRE_SECONDS => {

@@ -365,17 +365,6 @@ impl Database {
         gone.is_some()
     }
 
-    /// Prepares the table of a slot with keys for more, if a load will probably bring it to `expected` keys.
-    #[inline]
-    pub fn expect_keys(&mut self, slot: Slot, expected: u32) {
-        let (chunk, slot) = split(slot.index());
-        if let Some(table) = self.chunks.at(chunk).table_mut(slot) {
-            let before = table.table_bytes();
-            table.grow_towards(expected, self.seed);
-            self.bytes.settled().tables += table.table_bytes() - before;
-        }
-    }
-
     /// Removes a key and returns its contents. Invariant: its value is not cold.
     pub fn remove(&mut self, key: Key<'_>) -> Option<Detached> {
         if self.is_kept_for_walk(key) {

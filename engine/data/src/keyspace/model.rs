@@ -357,35 +357,6 @@ fn one_slot_grows_and_shrinks() {
     assert!(db.table_bytes() < 80_000, "{}", db.table_bytes());
 }
 
-#[test]
-#[cfg_attr(miri, ignore = "takes Miri minutes")]
-fn tables_grow_towards_an_expected_size_but_waste_little_if_it_is_wrong() {
-    // Returns the final bytes of the tables, and the number of times that they have grown.
-    let load = |keys: u32, expected: u32| {
-        let (mut model, mut db) = (Model::default(), Database::new(SEED));
-        let mut sizes = Vec::new();
-        for number in 0..keys {
-            model.put(
-                &mut db,
-                format!("{{x}}{number}").as_bytes(),
-                b"1".to_vec(),
-                None,
-                0,
-            );
-            db.expect_keys(Slot::of(b"x"), expected);
-            sizes.push(db.table_bytes());
-        }
-        model.check(&db);
-        sizes.dedup();
-        (db.table_bytes(), sizes.len())
-    };
-    let (plain, sized) = (load(200, 0), load(200, 200));
-    assert_eq!(sized.0, plain.0);
-    assert!(3 * sized.1 <= plain.1, "{sized:?}, {plain:?}");
-    assert!(load(20, 60_000).0 <= load(100, 0).0);
-    assert_eq!(load(2000, 60_000).0, load(2000, 0).0);
-}
-
 /// A scan finds all keys that exist during the whole scan, whatever is added or deleted between two calls.
 #[test]
 fn scan_finds_all_keys_that_stay() {

@@ -106,19 +106,6 @@ impl<I: Item> BareTable<I> {
         }
     }
 
-    /// Grows a full table by several steps at once, as it will probably get `expected` items. Each step would hash all items again. The
-    /// size is at most quadrupled, which bounds the waste if they don't come.
-    #[inline]
-    pub(crate) fn grow_towards(&mut self, expected: u32, seed: HashSeed) {
-        if let BareTable::Small(segment) = self
-            && segment.is_full()
-            && let count = expected.min(4 * segment.len()).min(LARGEST_SEGMENT)
-            && count > segment.len()
-        {
-            segment.reshape(Shape::for_count(count), seed);
-        }
-    }
-
     fn make_room(&mut self, hash: u64, seed: HashSeed) {
         match self {
             BareTable::Small(segment) if !segment.is_full() => {}

@@ -52,7 +52,7 @@ fn short_values() -> Shard {
         let (key, value) = (format!("key:{number}"), "v".repeat(number as usize * 10));
         let expiry = (number % 3 == 0).then(|| UnixMillis(i64::from(number) * 1000));
         shard.load(
-            (number % 2 * 5, 0),
+            number % 2 * 5,
             key.as_bytes(),
             text(value.as_bytes()),
             expiry,
@@ -65,7 +65,7 @@ fn short_values() -> Shard {
 /// Like [`short_values`], with a long string that is written in pieces.
 fn filled() -> Shard {
     let mut shard = short_values();
-    shard.load((0, 0), b"large", text(&vec![b'x'; 3 * BLOCK]), None, 0);
+    shard.load(0, b"large", text(&vec![b'x'; 3 * BLOCK]), None, 0);
     shard
 }
 
@@ -182,7 +182,7 @@ fn a_saved_snapshot_can_be_loaded() {
         let kept = load(&bytes, &mut shard_two).expect("the data is valid");
         // Key 0 has expired.
         assert_eq!(kept, 300);
-        shard_two.load((0, 0), b"key:0", text(b""), Some(UnixMillis(0)), 0);
+        shard_two.load(0, b"key:0", text(b""), Some(UnixMillis(0)), 0);
         assert!(same(&shard_one, &shard_two));
     }
 }
@@ -422,7 +422,7 @@ fn a_step_copies_one_large_value_and_leaves_its_compression_to_the_writer() {
     let mut source = shard();
     for number in 0..20 {
         let key = format!("{{tag}}{number}");
-        source.load((0, 0), key.as_bytes(), text(&vec![number; LEN]), None, 0);
+        source.load(0, key.as_bytes(), text(&vec![number; LEN]), None, 0);
     }
     let (chunks, mut count) = (begin_snapshot(&mut source, true), 0);
     while source.walk_some() {
