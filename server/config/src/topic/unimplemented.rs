@@ -58,7 +58,7 @@ only_defaults! {
         backup_sealed_ttl: "backup-sealed-ttl" = ["0"];
         preload_file: "preload-file" = [""];
     }
-    "each hash stores its own field names" => {
+    "hashes share their field names by themselves" => {
         hash_min_template_entries: "hash-min-template-entries" = ["0"];
         hash_max_template_entries: "hash-max-template-entries" = ["0"];
         hash_rdb_load_min_template_entries: "hash-rdb-load-min-template-entries" = ["0"];
