@@ -33,19 +33,6 @@ impl NameHashes {
         self.all.iter().copied().fold(0, u64::wrapping_add)
     }
 
-    /// The lowest hashes in ascending order, and then `u64::MAX`.
-    pub(super) fn lowest<const COUNT: usize>(&self) -> [u64; COUNT] {
-        let mut lowest = [u64::MAX; COUNT];
-        for mut higher in self.all.iter().copied() {
-            if higher < lowest[COUNT - 1] {
-                for place in &mut lowest {
-                    (*place, higher) = (higher.min(*place), higher.max(*place));
-                }
-            }
-        }
-        lowest
-    }
-
     /// True if none of `names`, whose hashes these are, occurs twice.
     pub(super) fn prove_distinct<'n>(&self, names: impl Iterator<Item = Text<'n>> + Clone) -> bool {
         // Each name sets one bit. With at least 64 bits for each, few find theirs set and have to search the earlier hashes.

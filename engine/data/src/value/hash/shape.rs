@@ -93,6 +93,11 @@ impl Shape {
         self.bytes[self.name_bytes()..].as_chunks().0
     }
 
+    /// Number of names.
+    pub(super) fn len(&self) -> usize {
+        self.names.len()
+    }
+
     /// Returns the name at `index`, if there are so many.
     #[inline(always)]
     pub(super) fn name(&self, index: usize) -> Option<&[u8]> {

@@ -23,10 +23,6 @@ pub struct Shapes {
     candidates: Candidates,
     /// Counts single names, each beside an anchor; see [`super::similar`].
     pub(super) neighbors: Candidates,
-    /// Number of those names that were counted since one was last found to be frequent.
-    pub(super) rare_names: usize,
-    /// A random number that decides which hashes are counted while that number is high.
-    pub(super) draw: u64,
     /// The bytes of all shapes of the server. No hash's size includes them.
     account: Arc<AtomicU64>,
 }
@@ -96,11 +92,7 @@ impl Shapes {
         }
         // The two tables of counts are large while names don't repeat, so their cache misses should overlap.
         self.candidates.prefetch(fingerprint);
-        let anchors = self.anchors_of(hashes);
-        let similar = self.find_similar(names.clone(), anchors);
-        if similar.is_some() && !self.is_sampled(fingerprint) {
-            return similar;
-        }
+        let (similar, anchor) = self.find_similar(names.clone(), hashes);
         if self
             .candidates
             .is_worth_shape(fingerprint, hashes.name_bytes)
@@ -109,11 +101,11 @@ impl Shapes {
             self.enter(fingerprint, &shape);
             return Some(shape.into());
         }
-        // Hashes whose names never repeat end here.
-        if similar.is_none() && !self.is_frequent(anchors[0], hashes) {
-            return None;
-        }
-        self.grow(similar.as_ref(), names, hashes, anchors[0], seed)
+        // Names that never repeat end here, at the cost of one count for all of them.
+        let Some(counted) = self.count_anchor(anchor, hashes) else {
+            return similar;
+        };
+        self.grow(similar.as_ref(), names, hashes, (anchor, counted), seed)
             .or(similar)
     }
 

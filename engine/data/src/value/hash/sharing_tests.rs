@@ -244,6 +244,17 @@ fn bytes_of(hashes: &[Hash]) -> usize {
     sizes.sum()
 }
 
+/// The memory of the same hashes after a restart, against their memory now.
+fn growth_by_load(running: &[Hash]) -> f64 {
+    let mut restarted = Home::default();
+    let loaded = Vec::from_iter(running.iter().map(|hash| {
+        let pack = hash.listpack().expect("it is small");
+        Hash::from_listpack(pack, &mut restarted.rules()).expect("it is valid")
+    }));
+    assert!(running.iter().map(pairs_of).eq(loaded.iter().map(pairs_of)));
+    bytes_of(&loaded) as f64 / bytes_of(running) as f64
+}
+
 #[test]
 #[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn a_load_shares_the_names_of_hashes_that_have_gained_or_lost_fields() {
@@ -260,14 +271,46 @@ fn a_load_shares_the_names_of_hashes_that_have_gained_or_lost_fields() {
             hash
         };
         let running = Vec::from_iter((0..4000).map(&mut changed));
-        let mut restarted = Home::default();
-        let loaded = Vec::from_iter(running.iter().map(|hash| {
-            let pack = hash.listpack().expect("it is small");
-            Hash::from_listpack(pack, &mut restarted.rules()).expect("it is valid")
-        }));
-        assert!(running.iter().map(pairs_of).eq(loaded.iter().map(pairs_of)));
-        let ratio = bytes_of(&loaded) as f64 / bytes_of(&running) as f64;
+        let ratio = growth_by_load(&running);
         assert!(ratio < 1.2, "{fields} + {gained} - {lost}: {ratio}");
+    }
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
+fn a_load_shares_the_names_of_tenants_that_also_have_common_ones() {
+    // The first hashes of each tenant store its names, which takes three times the memory of a hash with a shape.
+    for (tenants, each, gained, lost, most) in [
+        (300, 50, 0, 0, 1.1),
+        (30, 300, 1, 0, 1.4),
+        (300, 50, 1, 0, 1.9),
+        (30, 300, 0, 3, 1.8),
+        (30, 300, 8, 0, 1.25),
+    ] {
+        let (mut home, mut random) = (Home::default(), Random::new(1));
+        let mut changed = |turn: usize| {
+            let first = 100 + turn / each * 12;
+            let fields = record((0..12).chain(first..first + 12));
+            let mut hash = home.create(&fields, fields.len());
+            home.set_all(
+                &mut hash,
+                &record((0..gained).map(|at| 1_000_000 + turn * gained + at)),
+            );
+            for _ in 0..lost {
+                hash.remove(&fields[random.below(24) as usize].0, NOW);
+            }
+            hash
+        };
+        let mut running = Vec::from_iter((0..tenants * each).map(&mut changed));
+        assert!(bytes_of(&running) / running.len() < 70 + 16 * gained);
+        for at in 1..running.len() {
+            running.swap(at, random.below(at as u64 + 1) as usize);
+        }
+        let ratio = growth_by_load(&running);
+        assert!(
+            ratio < most,
+            "{tenants} x {each} + {gained} - {lost}: {ratio}"
+        );
     }
 }
 

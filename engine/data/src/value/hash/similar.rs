@@ -2,7 +2,8 @@
 //!
 //! A hash keeps its shape when it gains a field of its own or loses some. A load has to share those names again, or a restart and a replica
 //! would need many times the memory. Similar sets of names mostly have the same names with the lowest hashes. These *anchors* lead to a
-//! shape, which grows by the names that often occur beside them.
+//! shape. Many kinds of hashes may have those names, so the anchors of the names that this shape lacks can lead to a better one. A
+//! shape grows by the names that often occur beside the first of these anchors.
 
 use std::sync::Arc;
 
@@ -17,119 +18,189 @@ use crate::table::hash::HashSeed;
 
 /// Number of anchors of a hash. If half of its names are frequent, one hash in sixteen has none of them as an anchor.
 const ANCHORS: usize = 4;
+/// Number of times that anchors are looked up for one hash.
+const ROUNDS: usize = 2;
 /// Most bytes that a field needs to refer to a name of its shape.
 const REFERENCE_BYTES: usize = 2;
 /// Bytes that a shape has to save in a hash. They pay for its address.
 const MIN_SAVED_BYTES: isize = 16;
 /// A shape grows to at most twice the names of a hash, and this many more, so that references stay short.
 const SPARE_NAMES: usize = 32;
-/// Number of names in a row that may turn out to be rare. After these only a sample of the hashes with a shape is counted, until a name
-/// is frequent again. Each count is a cache miss.
-const MAX_RARE_NAMES: usize = 4096;
-/// The sample has one of so many hashes.
-const SAMPLED: u64 = 16;
+/// A kind of hashes gets a shape of its own if at least one in so many of its names tells it from other kinds.
+const MAX_NAMES_PER_USUAL: usize = 4;
+/// The repeats of such names count this many times. Each hash that a load meets before their shape keeps its names for good.
+const WEIGHT_OF_KIND: usize = 2;
+
+/// A name of a hash that its shape lacks, and that many hashes have had.
+struct Frequent<'n> {
+    /// Its position in the hash.
+    position: usize,
+    name: Text<'n>,
+    /// The key of its count, and that count.
+    key: u64,
+    repeats: u32,
+}
+
+impl Frequent<'_> {
+    /// The bytes that a shape would have saved so far.
+    fn repeated_bytes(&self) -> usize {
+        self.repeats as usize * saved_by_sharing(self.name).max(0) as usize
+    }
+}
 
 impl Shapes {
-    /// Returns the anchors of a hash, and prefetches the count of the first one.
-    pub(super) fn anchors_of(&self, hashes: &NameHashes) -> [u64; ANCHORS] {
-        let anchors = hashes.lowest();
-        self.neighbors.prefetch(key_of(anchors[0]));
-        anchors
-    }
-
-    /// Returns the known shape that saves the most memory in a hash with these names and anchors, if any saves enough.
+    /// Returns the known shape that saves the most memory in a hash with these names, if any saves enough. Also returns the first
+    /// anchor of the names that are left to the hash, or `u64::MAX`, and prefetches its count.
     #[inline]
     pub(super) fn find_similar<'n>(
         &self,
         names: impl ExactSizeIterator<Item = Text<'n>> + Clone,
-        anchors: [u64; ANCHORS],
-    ) -> Option<Match> {
-        let mut shapes = ArrayVec::<_, ANCHORS>::new();
-        for shape in anchors
-            .iter()
-            .filter_map(|anchor| self.get(key_of(*anchor)))
-        {
-            if !shapes.iter().any(|earlier| Arc::ptr_eq(earlier, &shape)) {
-                shapes.push(shape);
-            }
-        }
+        hashes: &NameHashes,
+    ) -> (Option<Match>, u64) {
+        let mut anchors = lowest(hashes.all.iter().copied());
+        let mut compared = ArrayVec::<_, { ROUNDS * ANCHORS }>::new();
         let (mut best, mut most_saved) = (None, MIN_SAVED_BYTES);
-        for shape in shapes {
-            let (found, saved) = compare(shape, names.clone());
-            if saved > most_saved {
-                (best, most_saved) = (Some(found), saved);
+        for _ in 0..ROUNDS {
+            let saved_before = most_saved;
+            for shape in anchors
+                .iter()
+                .filter_map(|anchor| self.get(key_of(*anchor)))
+            {
+                if !compared.contains(&Arc::as_ptr(&shape)) {
+                    compared.push(Arc::as_ptr(&shape));
+                    let (found, saved) = compare(shape, names.clone());
+                    if saved > most_saved {
+                        (best, most_saved) = (Some(found), saved);
+                    }
+                }
+            }
+            match &best {
+                Some(best) if most_saved > saved_before => anchors = anchors_outside(best, hashes),
+                _ => break,
             }
         }
-        best
+        self.neighbors.prefetch(key_of(anchors[0]));
+        (best, anchors[0])
     }
 
-    /// False if the names of a hash that has a similar shape need not be counted, as such counts have long found nothing.
-    pub(super) fn is_sampled(&mut self, fingerprint: u64) -> bool {
-        // A sum differs also for hashes with the same names, so no set of names is always left out.
-        self.draw = self.draw.rotate_left(7).wrapping_add(fingerprint);
-        self.rare_names < MAX_RARE_NAMES || self.draw.is_multiple_of(SAMPLED)
+    /// Counts an anchor of [`Shapes::find_similar`]. If many earlier hashes have had to store its name, returns the number of hashes
+    /// since then.
+    #[inline]
+    pub(super) fn count_anchor(&mut self, anchor: u64, hashes: &NameHashes) -> Option<u32> {
+        let repeats = (anchor != u64::MAX)
+            .then(|| self.neighbors.count(key_of(anchor), hashes.name_bytes))?;
+        (repeats >= MIN_REPEATS).then(|| repeats - MIN_REPEATS + 1)
     }
 
-    /// Counts the first anchor of a hash that has no similar shape. Returns true if many hashes have had it.
-    pub(super) fn is_frequent(&mut self, anchor: u64, hashes: &NameHashes) -> bool {
-        self.neighbors.count(key_of(anchor), hashes.name_bytes) >= MIN_REPEATS
-    }
-
-    /// Counts the names that `former` lacks. Returns a shape with the frequent ones, too, once they have cost more than it will.
+    /// Counts the names that `former` lacks beside their anchor, as has been done for `counted` hashes. Returns a shape with the
+    /// frequent ones, too, once they have cost more than it will.
     #[inline(never)]
     pub(super) fn grow<'n>(
         &mut self,
         former: Option<&Match>,
         names: impl ExactSizeIterator<Item = Text<'n>> + Clone,
         hashes: &NameHashes,
-        anchor: u64,
+        (anchor, counted): (u64, u32),
         seed: HashSeed,
     ) -> Option<Match> {
         let keys_beside_anchor = hashes.all.iter().map(|hash| hash ^ anchor.rotate_left(32));
         let mut indices = former.into_iter().flat_map(Match::indices);
-        let former = former.map(|former| &*former.shape);
         let mut frequent = Vec::new();
-        let mut repeated_bytes = 0;
-        // The index after that of the last name which the shape has.
-        let mut place = 0;
-        for (name, key) in names.clone().zip(keys_beside_anchor) {
-            if let Some(index) = indices.next().flatten() {
-                place = index + 1;
-                continue;
-            }
-            let repeats = self.neighbors.count(key, name.len());
-            self.rare_names = self.rare_names.saturating_add(1);
-            if repeats >= MIN_REPEATS {
-                self.rare_names = 0;
-                repeated_bytes += repeats as usize * saved_by_sharing(name).max(0) as usize;
-                frequent.push((place, name, key));
+        for (position, (name, key)) in names.clone().zip(keys_beside_anchor).enumerate() {
+            if indices.next().flatten().is_none()
+                && let repeats @ MIN_REPEATS.. = self.neighbors.count(key, name.len())
+            {
+                frequent.push(Frequent {
+                    position,
+                    name,
+                    key,
+                    repeats,
+                });
             }
         }
-        if repeated_bytes < MIN_REPEATED_BYTES + former.map_or(0, Shape::allocated) {
+        // Many names that usually occur together mark a kind of hashes. Those of a large vocabulary don't.
+        let usual = frequent
+            .iter()
+            .filter(|it| it.repeats > counted / 2)
+            .count();
+        let is_kind = usual * MAX_NAMES_PER_USUAL >= names.len();
+        // A kind gets a shape of its own, instead of one with the names of another kind.
+        let extended = former.filter(|former| {
+            let absent = former
+                .shape
+                .len()
+                .saturating_sub(former.indices().flatten().count());
+            !is_kind || absent < usual / 2
+        });
+        let (former_names, former_bytes) =
+            extended.map_or((0, 0), |it| (it.shape.len(), it.shape.allocated()));
+        let repeated_bytes: usize = frequent.iter().map(Frequent::repeated_bytes).sum();
+        let weight = if is_kind { WEIGHT_OF_KIND } else { 1 };
+        if weight * repeated_bytes < MIN_REPEATED_BYTES + former_bytes
+            || former_names + frequent.len() > 2 * names.len() + SPARE_NAMES
+        {
             return None;
         }
-        let mut frequent = Vec::from_iter(frequent.into_iter().map(|(place, name, key)| {
-            self.neighbors.forget(key);
-            (place, name)
-        }));
-        // A field needs no reference if its name follows that of the previous field. So each new name goes behind its predecessor.
-        frequent.extend(former.into_iter().flat_map(Shape::names).enumerate());
-        frequent.sort_by_key(|(place, _)| *place);
-        let all = Vec::from_iter(frequent.into_iter().map(|(_, name)| name));
-        if all.len() > 2 * names.len() + SPARE_NAMES {
-            return None;
-        }
-        let (found, saved) = compare(self.create(all.iter().copied())?, names);
+        frequent.iter().for_each(|it| self.neighbors.forget(it.key));
+        let mut all = Vec::from_iter(
+            frequent
+                .iter()
+                .map(|it| (Some(it.position), false, it.name)),
+        );
+        let kept = former.into_iter().flat_map(placed_names);
+        all.extend(kept.filter(|(_, is_absent, _)| extended.is_some() || !is_absent));
+        all.sort_by_key(|(position, is_absent, _)| (*position, *is_absent));
+        let all = all.iter().map(|(.., name)| *name);
+        let (found, saved) = compare(self.create(all.clone())?, names);
         if saved <= MIN_SAVED_BYTES {
             return None;
         }
-        // A hash that lacks some of the shape's anchors has the next ones instead.
-        let anchors: [u64; 2 * ANCHORS] = NameHashes::of(all.iter().copied(), seed).lowest();
-        for anchor in anchors.into_iter().take(all.len()) {
-            self.enter(key_of(anchor), &found.shape);
+        // Any of the names may be an anchor, as hashes lack some, and other shapes have some.
+        for hash in NameHashes::of(all, seed).all {
+            self.enter(key_of(hash), &found.shape);
         }
         Some(found)
     }
+}
+
+/// The names of a hash's shape, each with its position in the hash and `false`. A name that is absent there has the position of its
+/// last predecessor that is present, and `true`. A field needs no reference if its name follows that of the previous field, so a
+/// new shape takes the order of the hash.
+fn placed_names(found: &Match) -> impl Iterator<Item = (Option<usize>, bool, Text<'_>)> {
+    let mut positions = vec![None; found.shape.len()];
+    for (position, index) in found.indices().enumerate() {
+        if let Some(index) = index {
+            positions[index] = Some(position);
+        }
+    }
+    let mut last = None;
+    found
+        .shape
+        .names()
+        .zip(positions)
+        .map(move |(name, position)| {
+            last = position.or(last);
+            (last, position.is_none(), name)
+        })
+}
+
+/// The anchors of those names of a hash that a shape lacks.
+fn anchors_outside(found: &Match, hashes: &NameHashes) -> [u64; ANCHORS] {
+    let pairs = hashes.all.iter().zip(&found.indices);
+    lowest(pairs.filter_map(|(hash, index)| index.is_none().then_some(*hash)))
+}
+
+/// The lowest hashes in ascending order, and then `u64::MAX`.
+fn lowest(hashes: impl Iterator<Item = u64>) -> [u64; ANCHORS] {
+    let mut lowest = [u64::MAX; ANCHORS];
+    for mut higher in hashes {
+        if higher < lowest[ANCHORS - 1] {
+            for place in &mut lowest {
+                (*place, higher) = (higher.min(*place), higher.max(*place));
+            }
+        }
+    }
+    lowest
 }
 
 /// The key under which a shape is known by an anchor. The hash itself is the fingerprint of a set with just that name.
