@@ -65,11 +65,16 @@ struct Monitored {
 
 impl Monitored {
     fn start(options: &str) -> Self {
-        Monitored::by(|port| {
+        let started = Monitored::by(|port| {
             let fixed = "--enable-debug-command yes --repl-diskless-sync-delay 0";
             let options = format!("--http-port {port} {fixed} {options}");
             Server::with_options(2, &Vec::from_iter(options.split_whitespace()))
-        })
+        });
+        // PING is answered before the start has ended, and the page rightly reports a load until then.
+        until("the start has ended", || {
+            !started.get("/readyz", "").body.starts_with("LOADING")
+        });
+        started
     }
 
     fn by(start: impl FnOnce(u16) -> Server) -> Self {
@@ -683,7 +688,12 @@ fn slow_connections_do_not_lock_out_a_probe() {
 fn the_port_follows_its_parameters() {
     let other = |server: &Monitored| TcpStream::connect(("127.0.0.2", server.http.port()));
     assert!(other(&Monitored::start("")).is_err());
-    let server = Monitored::start("--http-bind 127.0.0.2");
+    let server = Monitored::by(|port| {
+        Server::with_options(
+            2,
+            &["--http-port", &port.to_string(), "--http-bind", "127.0.0.2"],
+        )
+    });
     assert!(other(&server).is_ok() && TcpStream::connect(server.http).is_err());
 
     let (scene, taken) = (Scene::new("http-ports"), free_address());
