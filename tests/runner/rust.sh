@@ -3,14 +3,17 @@
 # The steps of tests/run that call cargo. They select the whole workspace: with a single package the features of dependencies
 # would differ, and cargo would build those again.
 
+# A step that runs in idle time may wait through most of a run, for a processor or for the lock of another such step.
+readonly IDLE_STEP_SECONDS=4500
+
 clippy() {
     # With `--tests`, cargo ignores `--test`.
-    timeout 2400 cargo clippy --workspace --lib --bins --tests --benches --examples -- -D warnings &&
-        timeout 2400 cargo clippy --workspace --test protocols -- -D warnings
+    timeout "$IDLE_STEP_SECONDS" cargo clippy --workspace --lib --bins --tests --benches --examples -- -D warnings &&
+        timeout "$IDLE_STEP_SECONDS" cargo clippy --workspace --test protocols -- -D warnings
 }
 
 docs() {
-    timeout 2400 env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --lib --no-deps --keep-going
+    timeout "$IDLE_STEP_SECONDS" env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --lib --no-deps --keep-going
 }
 
 dependencies() {
@@ -67,9 +70,9 @@ install_aws_lc() {
 # rust_tests TARGET..: the tests that need no binary of the server.
 rust_tests() {
     if cargo nextest --version >/dev/null 2>&1; then
-        timeout 1800 cargo nextest run --no-fail-fast --workspace "$@"
+        timeout "$IDLE_STEP_SECONDS" cargo nextest run --no-fail-fast --workspace "$@"
     else
-        timeout 1800 cargo test --no-fail-fast --workspace "$@"
+        timeout "$IDLE_STEP_SECONDS" cargo test --no-fail-fast --workspace "$@"
     fi
 }
 
@@ -84,12 +87,12 @@ slow_rust_step() {
 }
 
 doc_tests() {
-    timeout 2400 cargo test --workspace --doc --quiet
+    timeout "$IDLE_STEP_SECONDS" cargo test --workspace --doc --quiet
 }
 
 # No other test repays the time that it takes to optimize the two state machines.
 protocol_simulations() {
-    timeout 2400 cargo test --workspace --test protocols --config=profile.dev.package.darter-{cluster,sentinel-protocol}.opt-level=2
+    timeout "$IDLE_STEP_SECONDS" cargo test --workspace --test protocols --config=profile.dev.package.darter-{cluster,sentinel-protocol}.opt-level=2
 }
 
 # build_tests TARGET..: notes the paths of the programs, so that steps side by side need neither cargo nor its lock.
@@ -108,7 +111,7 @@ simulation_program() {
 }
 
 group_simulation() {
-    timeout 4000 "$(simulation_program)" groups::seeds::
+    timeout "$IDLE_STEP_SECONDS" "$(simulation_program)" groups::seeds::
 }
 
 need_test_program() {
