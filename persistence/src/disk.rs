@@ -59,6 +59,12 @@ pub trait Disk: Send + Sync {
     /// Renames a file and replaces any file of the new name.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
+    /// As [`Disk::rename`], and makes the new name durable. Otherwise a power cut could bring back the file that was replaced.
+    fn rename_durably(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.rename(from, to)?;
+        self.sync_folder(folder_of(to))
+    }
+
     /// Gives a file a second name, which must not exist. Errors: also if the file system has no hard links.
     fn link(&self, from: &Path, to: &Path) -> io::Result<()>;
 
@@ -272,6 +278,20 @@ pub fn folder_of(path: &Path) -> &Path {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_durable_rename_outlasts_a_power_cut() {
+        let (disk, temp, path) = (MemoryDisk::default(), Path::new("temp"), Path::new("dump"));
+        disk.put(path, b"old");
+        store(&disk, &b"new"[..], temp).expect("the disk has space");
+        disk.rename_durably(temp, path).expect("it exists");
+        disk.cut_power(PowerCut {
+            names: 0,
+            bytes: 0,
+            torn: 0,
+        });
+        assert_eq!(disk.read(path), Some(b"new".to_vec()));
+    }
 
     #[test]
     fn writes_go_to_the_end_of_a_truncated_file() {

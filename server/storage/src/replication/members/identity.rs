@@ -70,8 +70,7 @@ pub fn outlasts_stop(storage: &Storage, settings: &Settings) -> bool {
 fn replace(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()> {
     let temp = path.with_added_extension("temp");
     store(disk, text.as_bytes(), &temp)?;
-    disk.rename(&temp, path)?;
-    disk.sync_folder(folder_of(path))
+    disk.rename_durably(&temp, path)
 }
 
 fn remove(disk: &dyn Disk, path: &Path) -> io::Result<()> {

@@ -197,7 +197,7 @@ impl Read for IncomingReader<'_> {
 /// been announced, which keeps further ones from being cut. Blocks.
 ///
 /// # Errors
-/// Those of the disk. The snapshot is deleted then.
+/// Those of the disk. The snapshot is deleted then, unless it has its new name already.
 pub fn install(storage: &Storage, temp: &Path, path: &Path) -> io::Result<()> {
     let may_replace =
         |running: Running| running.purpose.is_dump() && !running.transfer.is_given_up();
@@ -207,7 +207,8 @@ pub fn install(storage: &Storage, temp: &Path, path: &Path) -> io::Result<()> {
         }
     }
     let disk = &*storage.disk;
-    disk.rename(temp, path).inspect_err(|_| remove(disk, temp))
+    disk.rename_durably(temp, path)
+        .inspect_err(|_| remove(disk, temp))
 }
 
 /// Deletes a received snapshot that is not loaded. Blocks.
