@@ -37,6 +37,12 @@ impl Census {
         self.replicas.iter().any(|(_, presence)| *presence >= least)
     }
 
+    /// True if the primary has `met` each replica at its listed address.
+    pub(super) fn are_all_met(&self, met: &OrderedSet<ReplicaAddress>) -> bool {
+        let mut listed = self.replicas.iter();
+        !self.is_pending && listed.all(|(replica, _)| met.contains(replica))
+    }
+
     /// True if a replica with at least this presence is not among those that the primary has `met`. A replica that has given an unlisted
     /// address, as behind address translation, may be any one of them.
     pub(super) fn has_unmet(&self, least: Presence, met: &OrderedSet<ReplicaAddress>) -> bool {

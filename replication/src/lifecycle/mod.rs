@@ -429,7 +429,8 @@ impl Lifecycle {
                 true => MAX_WAIT_WITH_AOF,
                 false => MAX_WAIT,
             }
-        } else if has_unmet(Presence::Down) || may_have_unknown || census.may_be_promoting {
+        } else if !census.are_all_met(&self.met) || may_have_unknown || census.may_be_promoting {
+            // A replica with an unlisted address may be a new one, which has merely asked before the listed ones.
             REUNION
         } else {
             0

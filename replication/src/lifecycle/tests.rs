@@ -150,6 +150,17 @@ fn only_a_replica_with_an_unlisted_address_is_taken_for_the_one_that_is_awaited(
 }
 
 #[test]
+fn a_new_replica_does_not_end_the_wait_before_the_listed_one_can_ask() {
+    let mut life = restarted(DataVersion::default(), false);
+    ask(&mut life, 2, darter(DataVersion::default()), 0);
+    tick(&mut life, census(1, 1, 1), REUNION - 1);
+    assert_eq!(life.service(), Service::Comparing);
+    ask(&mut life, 1, darter(counted(1, 5)), REUNION - 1);
+    tick(&mut life, census(1, 1, 1), REUNION - 1);
+    assert_eq!(life.service(), Service::Yielding);
+}
+
+#[test]
 fn a_member_yields_to_a_newer_one_until_it_is_elected() {
     let mut life = restarted(counted(1, 5), false);
     life.hear_member((String::new(), 1), true, SteadyMillis(0));

@@ -10,7 +10,7 @@ use super::PROGRAM;
 const SEEDS: u64 = 200;
 
 /// Seeds beyond [`SEEDS`] that reach rare states.
-const RARE: [u64; 21] = [
+const RARE: [u64; 23] = [
     242,    // A FAILOVER to a replica with priority 0.
     1678,   // A promotion while a replica with newer data is starting.
     1858,   // A primary and its successor that follow each other.
@@ -32,6 +32,8 @@ const RARE: [u64; 21] = [
     300575, // A kill after a diskless load, with no write since.
     303805, // Subscribers of a replica that is detached, emptied, and attached to the same primary again.
     306153, // A primary that returns at a new address, while a replica's old connection stays silent.
+    400185, // A forgotten replica that reaches a restarted primary before the replica with the data.
+    400454, // A power cut after a full sync, with no save since.
 ];
 
 fn assert_no_violation(reports: impl IntoIterator<Item = (u64, Report)>) {
