@@ -4,9 +4,16 @@
 use super::{DbIndex, Shard};
 use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
+use crate::value::hash::SharedNames;
 use crate::value::{NewValue, Value};
 
 impl Shard {
+    /// Gives these names to the hashes that are made with [`Shard::hash_rules`], until the next call.
+    #[inline]
+    pub fn expect_names(&mut self, names: Option<SharedNames>) {
+        self.shapes.expect(names);
+    }
+
     /// Stores a key with its access bits in a database, which must exist. Returns true if the key existed.
     pub fn load(
         &mut self,

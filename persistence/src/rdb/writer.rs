@@ -28,6 +28,14 @@ struct PlainString {
 }
 
 impl Postponed {
+    /// Follows the insertion of `count` bytes before all strings.
+    pub(crate) fn shift(&mut self, count: usize) {
+        for string in &mut self.0 {
+            string.start += count;
+            string.text = string.text.start + count..string.text.end + count;
+        }
+    }
+
     /// Passes the buffer `bytes` to `append`, with these strings compressed.
     ///
     /// # Errors

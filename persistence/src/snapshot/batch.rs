@@ -6,6 +6,7 @@ use engine::search::schema::Catalog;
 use engine::shard::{DbIndex, Shard, access};
 use engine::time::UnixMillis;
 use engine::value::Value;
+use engine::value::hash::SharedNames;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -25,6 +26,8 @@ const FULL_KEYS: usize = 2048;
 pub struct Batch {
     bytes: Vec<u8>,
     keys: Vec<Item>,
+    /// The names that each key shares, up to the last key that shares any.
+    names: Vec<Option<SharedNames>>,
     /// The decoded value of the only key, after [`Batch::decode`]. Its encoded bytes are freed.
     made: Option<Value>,
     size: usize,
@@ -135,6 +138,12 @@ impl Batch {
         });
     }
 
+    /// Lets the last key share these field names.
+    pub fn share_names(&mut self, names: SharedNames) {
+        self.names.resize(self.keys.len() - 1, None);
+        self.names.push(Some(names));
+    }
+
     /// Decodes the value of a batch with a single key, to relieve its shard. Errors are ignored here; [`Batch::load`] reports
     /// them.
     pub fn decode(&mut self, maker: &mut Maker<'_>) {
@@ -150,7 +159,7 @@ impl Batch {
 
     /// Approximate memory in bytes. Decoding does not change it.
     pub fn size(&self) -> usize {
-        self.size + size_of_val(&self.keys[..])
+        self.size + size_of_val(&self.keys[..]) + size_of_val(&self.names[..])
     }
 
     /// Number of keys.
@@ -219,12 +228,15 @@ impl Batch {
             return Ok(Loaded::Expired);
         }
         let limits = shard.limits;
+        shard.expect_names(self.names.get_mut(index).and_then(Option::take));
         let mut maker = Maker::from(shard.hash_rules(due_by));
         let read = || match partial {
             Some(value) => parts::finish(value, item.layout, reader, &maker),
             None => values::read(item.layout, reader, &mut maker),
         };
-        let value = match self.made.take().map_or_else(read, Ok) {
+        let made = self.made.take().map_or_else(read, Ok);
+        shard.expect_names(None);
+        let value = match made {
             Ok(value) => value,
             Err(Fault {
                 kind: FaultKind::Empty,

@@ -15,6 +15,7 @@ use engine::shard::access;
 use engine::time::UnixMillis;
 use engine::value::piece::Piece;
 
+use super::shared_names::{self, NamesWriter};
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
 use crate::rdb::values;
@@ -134,9 +135,9 @@ pub trait Outlet: Send + 'static {
         true
     }
 
-    /// True if the chunks become [commands](super::commands), which need a stream's groups before
+    /// True if the chunks become [commands](super::commands). These have no use for [`shared_names`], and need a stream's groups before
     /// its entries. A long stream is then preceded by AUX and one string, which is not valid RDB.
-    fn needs_groups_first(&self) -> bool {
+    fn makes_commands(&self) -> bool {
         false
     }
 
@@ -219,6 +220,9 @@ pub struct ChunkMaker<O: Outlet> {
     /// Complete entries that were not sent yet, and their number.
     draft: Draft,
     keys: u64,
+    /// Offset of the first entry in `draft`.
+    first_entry: usize,
+    names: NamesWriter,
     /// Number of long entries so far.
     long_entries: u64,
     /// True after a cold node could not be read. No further chunk is sent.
@@ -238,6 +242,8 @@ impl<O: Outlet> ChunkMaker<O> {
             source,
             draft: Draft::default(),
             keys: 0,
+            first_entry: 0,
+            names: NamesWriter::default(),
             long_entries: 0,
             has_failed: false,
             has_own_buffer: true,
@@ -257,15 +263,15 @@ impl<O: Outlet> ChunkMaker<O> {
             } else {
                 self.begin()
             };
+            self.first_entry = self.draft.bytes.len();
         }
     }
 
     fn end_entry(&mut self) {
         self.keys += 1;
         self.outlet.note_key();
-        if self.draft.bytes.len() >= FULL
-            || self.has_own_buffer && self.draft.bytes.len() >= self.outlet.max_unsent()
-        {
+        let len = self.draft.bytes.len() + self.names.len();
+        if len >= FULL || self.has_own_buffer && len >= self.outlet.max_unsent() {
             self.flush();
         } else if self.has_own_buffer {
             self.outlet.note_own_buffer(self.draft.bytes.capacity());
@@ -274,16 +280,31 @@ impl<O: Outlet> ChunkMaker<O> {
 
     fn flush(&mut self) {
         if self.has_own_buffer {
-            self.has_own_buffer = self.draft.bytes.len() < FULL;
+            self.has_own_buffer = self.draft.bytes.len() + self.names.len() < FULL;
             // From now on it takes the place of one of the outlet's buffers.
             self.outlet.note_own_buffer(0);
             drop(self.outlet.buffer());
         }
+        self.insert_shared_names();
         let (draft, keys) = (
             std::mem::take(&mut self.draft),
             std::mem::take(&mut self.keys),
         );
         self.send(draft, keys, Part::Whole);
+    }
+
+    /// Puts the field of [`shared_names`] before the entries of the draft, if these have any.
+    fn insert_shared_names(&mut self) {
+        let Some(value) = self.names.take(self.source) else {
+            return;
+        };
+        let mut field = vec![opcode::AUX];
+        let mut writer = Writer::new(&mut field, self.encoding.version, self.encoding.compresses);
+        writer.string(shared_names::AUX_FIELD.as_bytes());
+        writer.string(&value);
+        self.draft.postponed.shift(field.len());
+        let place = self.first_entry..self.first_entry;
+        self.draft.bytes.splice(place, field);
     }
 
     fn send(&mut self, draft: Draft, keys: u64, part: Part) {
@@ -356,6 +377,9 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
             return self.outlet.note_key();
         }
         self.begin_entry();
+        if !self.outlet.makes_commands() {
+            self.names.note(self.keys, entry.entry());
+        }
         if entry.entry().may_have_pieces() {
             entry.begin_past_read();
         }
@@ -474,7 +498,7 @@ impl<O: Outlet> LongMaker<O> {
         self.outlet.note_begin();
         let version = self.encoding.version;
         let mut draft = Draft::in_buffer_of(&mut self.outlet).selecting(self.db, version);
-        if self.outlet.needs_groups_first()
+        if self.outlet.makes_commands()
             && let Some(empty) = stream_without_entries(entry, version)
         {
             draft.bytes.push(opcode::AUX);

@@ -89,7 +89,7 @@ struct Head {
     expiry: Option<String>,
     /// An option of RESTORE with its value.
     usage: Option<(&'static [u8], String)>,
-    /// A long stream without its entries, see [`super::chunk::Outlet::needs_groups_first`].
+    /// A long stream without its entries, see [`super::chunk::Outlet::makes_commands`].
     empty_stream: Option<Vec<u8>>,
 }
 

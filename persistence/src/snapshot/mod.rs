@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! file    "REDIS0010" | aux .. | functions .. | databases' sizes .. | chunk .. | EOF | CRC64
-//! chunk   SELECT_DB | entry ..               of one database of one shard
+//! chunk   SELECT_DB | shared names? | entry ..   of one database of one shard
 //! entry   expiry? | idle time or frequency? | type | key | value
 //! ```
 //!
@@ -20,6 +20,7 @@ mod load_fault;
 pub mod merge;
 pub mod reader;
 pub mod sequence;
+pub mod shared_names;
 pub mod stream;
 pub mod valkey_api;
 

@@ -55,6 +55,7 @@ impl Process {
             partitioning: self.partitioning(),
             holder: Box::new(|partition| self.balance.holder(partition)),
             libraries: &self.scripting.libraries,
+            shape_bytes: &self.ledger.shape_bytes,
         }
     }
 }

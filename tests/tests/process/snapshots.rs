@@ -54,6 +54,63 @@ fn ok(client: &mut Client, words: &[&[u8]]) {
     assert!(!matches!(reply, Reply::Error(_)), "{reply}");
 }
 
+/// Each tenant has too few hashes for a load to find its names by counting, and each hash has lost other fields.
+#[test]
+#[ignore = "starts the server and redis-server"]
+fn a_restart_on_many_cores_shares_field_names_and_knows_no_deleted_one() {
+    const TENANTS: u64 = 1000;
+    const EACH: u64 = 20;
+    let (folder, mut random) = (folder("shared-names"), Random::new(1));
+    let (server, mut client) = ours(1, &folder);
+    for number in 0..TENANTS * EACH {
+        let (key, tenant) = (format!("hash:{number}"), number / EACH);
+        let name = |field: u64| format!("tenant-{tenant}-field-{field}");
+        let mut words = vec!["HSET".to_owned(), key.clone()];
+        words.extend((0..15).flat_map(|field| [name(field), field.to_string()]));
+        if tenant == 0 {
+            words.extend(["erased", "1"].map(String::from));
+        }
+        client.queue_words(&words);
+        client.queue_words(&["HDEL".to_owned(), key.clone(), name(random.below(15))]);
+        let other: &[&str] = match number % 5 {
+            0 => &["HSET", &key, &name(14), &"long".repeat(30)],
+            1 => &["HEXPIRE", &key, "9000", "FIELDS", "1", &name(3)],
+            2 if number % 1000 == 2 => {
+                &["SET", &format!("string:{number}"), &"text".repeat(10_000)]
+            }
+            2 => &["SET", &format!("string:{number}"), "text"],
+            _ => &["PING"],
+        };
+        client.queue_words(other);
+        client.queue_words(&["HDEL", &key, "erased"]);
+        if number % EACH == 0 {
+            settle(&mut client);
+        }
+    }
+    settle(&mut client);
+    let bytes_of_hashes = |client: &mut Client| -> i64 {
+        let usage = |number| match ask(client, &format!("MEMORY USAGE hash:{number}")) {
+            Reply::Integer(bytes) => bytes,
+            other => panic!("{other}"),
+        };
+        (0..TENANTS * EACH).step_by(7).map(usage).sum()
+    };
+    let (before, expected) = (bytes_of_hashes(&mut client), digest(&mut client));
+    ok(&mut client, &[b"CONFIG", b"SET", b"rdbcompression", b"no"]);
+    ok(&mut client, &[b"SAVE"]);
+    let file = std::fs::read(folder.join("dump.rdb")).expect("it was saved");
+    assert!(!file.windows(6).any(|bytes| bytes == b"erased"));
+    // Long strings are compressed after their chunk has got its field of names.
+    ok(&mut client, &[b"CONFIG", b"SET", b"rdbcompression", b"yes"]);
+    ok(&mut client, &[b"SAVE"]);
+    drop(server);
+    let spread = [&options(&folder)[..], &["--serving-cores", "16"]].concat();
+    let (_server, mut client) = ready(Server::with_options(16, &spread));
+    assert_eq!(digest(&mut client), expected);
+    let after = bytes_of_hashes(&mut client);
+    assert!(after <= before + before / 5, "{after} against {before}");
+}
+
 /// Creates collections larger than a megabyte, which are loaded in a different way.
 fn add_long(client: &mut Client) {
     for command in ["HSET", "SADD", "ZADD", "RPUSH"] {

@@ -21,6 +21,7 @@ mod packed;
 mod past;
 mod shape;
 mod shapes;
+mod shared_names;
 #[cfg(test)]
 mod sharing_tests;
 mod similar;
@@ -46,6 +47,7 @@ use field_table::FieldTable;
 pub use many::{Fate, Found};
 use packed::{Added, Packed};
 pub use shapes::Shapes;
+pub use shared_names::{SharedNames, Sharing};
 use timed::{Timed, Triples};
 
 /// True if a hash with the encoding "hashtable" stays packed with this number of fields and bytes. The allocator's rounding of the one

@@ -48,7 +48,7 @@ pub struct Ledger {
     /// The search indexes, which belong to no shard, and count their memory themselves.
     pub indexes: std::sync::Arc<search::Registry>,
     /// Bytes of the field names that hashes share. These belong to no shard either.
-    pub(super) shape_bytes: std::sync::Arc<AtomicU64>,
+    pub shape_bytes: std::sync::Arc<AtomicU64>,
     /// Bytes of garbage in all shards, beyond their budgets.
     pub(super) garbage: AtomicU64,
     /// Number of shards that have left expired keys for their next tick.

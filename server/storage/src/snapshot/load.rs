@@ -20,11 +20,13 @@ use persistence::rdb::values::stored_rounding;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::{Batch, Duplicates};
 use persistence::snapshot::reader::{Portion, Record, SnapshotReader};
+use persistence::snapshot::shared_names::{self, NamesReader};
 use replication::position;
 use replication::position::Position;
 use runtime::clock::unix_now;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 /// The server into which a thread loads a file.
@@ -43,6 +45,8 @@ pub struct Loader<'l> {
     pub holder: Box<dyn Fn(Partition) -> ShardId + 'l>,
     /// The function libraries, to which those of the file are added.
     pub libraries: &'l Libraries,
+    /// The bytes of all field names that hashes share.
+    pub shape_bytes: &'l Arc<AtomicU64>,
 }
 
 /// Contents of a snapshot besides its keys.
@@ -239,6 +243,7 @@ impl<'p> Router<'p> {
         mut long: LongValues<'_, '_>,
     ) -> Result<Brought, LoadFault> {
         let Input { file, peer } = self.loader.storage.loading.input();
+        let mut names = NamesReader::new(self.loader.seed, self.loader.shape_bytes.clone());
         let mut dropped = std::collections::HashSet::new();
         loop {
             let (mut full, mut is_within_value) = (None, false);
@@ -253,6 +258,7 @@ impl<'p> Router<'p> {
                     }
                     let partition = self.loader.partitioning.of_key(&key.key);
                     let is_whole = key.portion == Portion::Whole;
+                    let shared_names = (!is_within_value).then(|| names.of_next_key()).flatten();
                     if is_whole && LongValues::takes(&key) {
                         while let Some((partition, batch)) = long.make_room(&key) {
                             self.send(partition, batch)?;
@@ -261,6 +267,9 @@ impl<'p> Router<'p> {
                     } else {
                         let batch = &mut self.batches[partition.index()];
                         batch.push(&key);
+                        if let Some(shared_names) = shared_names {
+                            batch.share_names(shared_names);
+                        }
                         full = (batch.is_full() || !is_whole).then_some(partition);
                     }
                 }
@@ -272,6 +281,15 @@ impl<'p> Router<'p> {
                             file,
                             peer,
                             "The snapshot has graphs of another release, so their vectors are linked again"
+                        );
+                    }
+                }
+                Record::Aux(name, field) if name == shared_names::AUX_FIELD.as_bytes() => {
+                    if names.take(&field).is_none() && dropped.insert("shared names".into()) {
+                        tracing::warn!(
+                            file,
+                            peer,
+                            "The snapshot's lists of shared field names are malformed. All hashes are loaded, but may take more memory"
                         );
                     }
                 }

@@ -442,7 +442,7 @@ impl Outlet for Pipe {
         self.transfer.begun_entries.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn needs_groups_first(&self) -> bool {
+    fn makes_commands(&self) -> bool {
         self.transfer.slots.get().is_some()
     }
 

@@ -60,6 +60,14 @@ impl Candidates {
         is_worth
     }
 
+    /// The number of times that a set has occurred, as far as that is remembered.
+    pub(super) fn repeats(&self, fingerprint: u64) -> u32 {
+        let check = (fingerprint >> 32) as u32;
+        let candidates = self.buckets.get(self.index_of(check)).into_iter().flatten();
+        let own = candidates.filter(|candidate| candidate.check == check);
+        own.map(|candidate| candidate.repeats).sum()
+    }
+
     /// Forgets the count of a set that has just been counted.
     pub(super) fn forget(&mut self, fingerprint: u64) {
         let check = (fingerprint >> 32) as u32;

@@ -383,7 +383,7 @@ impl Packed {
         }
         let (mut shared, _) = Packed::of(self.iter(), self.bytes().len(), Some(found));
         if let Some(former) = former.filter(|_| !shared.has_own_names()) {
-            shapes.note_growth(former, &shape, seed);
+            shapes.note_growth(former, &shape);
         }
         if shared.bytes().len() <= self.bytes().len() {
             shared.set_wide(self.is_wide());
@@ -403,6 +403,21 @@ impl Packed {
             self.0.with_shape(|shape| shape.clone().into()),
         )
         .0
+    }
+
+    #[inline]
+    pub(super) fn shape(&self) -> Option<&Shape> {
+        self.0.shape()
+    }
+
+    /// The indices of the hash's names in its shape. Invariant: it has a shape.
+    pub(super) fn shared_indices(&self) -> impl Iterator<Item = usize> {
+        let mut cursor = Cursor::new(self.bytes());
+        let names = std::iter::from_fn(move || cursor.pass_name().inspect(|_| cursor.pass_text()));
+        names.filter_map(|name| match name {
+            Name::Shared(index) => Some(index),
+            Name::Own(_) => None,
+        })
     }
 
     /// True if the hash stores any of its names itself.

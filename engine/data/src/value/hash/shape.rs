@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use foldhash::{HashSet, HashSetExt};
 
+use super::name_hashes::NameHashes;
 use crate::packed::text::Text;
 use crate::table::hash::{HashSeed, hash};
 use crate::table::size_class::size_class;
@@ -24,6 +25,8 @@ pub(super) struct Shape {
     names: Box<[Name]>,
     /// The characters of all names, and then the [slots](Shape::slots). A field for those would enlarge each of the many small shapes.
     bytes: Box<[u8]>,
+    /// See [`NameHashes::fingerprint`].
+    pub(super) fingerprint: u64,
     /// A sum of bytes that includes those of this shape.
     account: Arc<AtomicU64>,
 }
@@ -49,7 +52,8 @@ impl Shape {
 
     /// Returns None if a name occurs twice, or if the names are too many or too long.
     pub(super) fn of<'n>(
-        texts: impl ExactSizeIterator<Item = Text<'n>>,
+        texts: impl ExactSizeIterator<Item = Text<'n>> + Clone,
+        seed: HashSeed,
         account: &Arc<AtomicU64>,
     ) -> Option<Shape> {
         if texts.len() > Shape::MAX_NAMES {
@@ -58,7 +62,7 @@ impl Shape {
         let mut seen = HashSet::with_capacity(texts.len());
         let mut names = Vec::with_capacity(texts.len());
         let mut bytes = Vec::new();
-        for text in texts {
+        for text in texts.clone() {
             if text.len() > u8::MAX.into() || !seen.insert(text) {
                 return None;
             }
@@ -81,6 +85,7 @@ impl Shape {
         let shape = Shape {
             names: names.into(),
             bytes: bytes.into(),
+            fingerprint: NameHashes::of(texts, seed).fingerprint(),
             account: account.clone(),
         };
         account.fetch_add(shape.allocated() as u64, Relaxed);
@@ -194,7 +199,7 @@ mod tests {
             let texts = names[..count]
                 .iter()
                 .map(|name| Text::Bytes(name.as_bytes()));
-            let shape = Shape::of(texts, &Arc::default()).expect("the names are distinct");
+            let shape = Shape::of(texts, SEED, &Arc::default()).expect("the names are distinct");
             assert_eq!(shape.name_bytes(), count * names[0].len());
             for (index, name) in names.iter().enumerate() {
                 assert_eq!(

@@ -18,6 +18,7 @@ const NOW: UnixMillis = UnixMillis(0);
 struct Home {
     limits: Limits,
     shapes: Shapes,
+    seed: u64,
 }
 
 impl Home {
@@ -25,7 +26,7 @@ impl Home {
         Rules {
             now: NOW,
             limits: &self.limits,
-            seed: HashSeed(1),
+            seed: HashSeed(self.seed),
             shapes: Some(&mut self.shapes),
         }
     }
@@ -53,7 +54,8 @@ enum Step {
     Repeat,
     /// Gives other hashes the names of this one and a further one, so that this one finds a shape when it grows.
     Prepare(u8),
-    Reload,
+    /// Loads the hash with the shape of one of the other hashes, or with its own.
+    Reload(usize),
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -69,7 +71,7 @@ fn step() -> impl Strategy<Value = Step> {
         5 => (0..50_u8).prop_map(Step::Remove),
         1 => Just(Step::Repeat),
         1 => (0..50_u8).prop_map(Step::Prepare),
-        1 => Just(Step::Reload),
+        1 => (0..3_usize).prop_map(Step::Reload),
     ]
 }
 
@@ -95,6 +97,12 @@ fn repeated(home: &mut Home, pairs: &[Pair]) -> Hash {
     let hashes = (0..200).map(|_| home.create(pairs, usize::MAX));
     let shared = hashes.into_iter().find(|hash| hash.shared_bytes() > 0);
     shared.unwrap_or_else(|| home.create(pairs, usize::MAX))
+}
+
+/// A new list of the names that a hash shares.
+fn shared_names(hash: &Hash) -> Option<SharedNames> {
+    let names = Vec::from_iter(hash.sharing()?.used().map(|(_, name)| name));
+    SharedNames::of(names.into_iter(), HashSeed(0), &Arc::default())
 }
 
 proptest! {
@@ -124,8 +132,10 @@ proptest! {
                     set_in_model(&mut model, &(name(number), Vec::new()));
                     hash.set(&name(number), b"", NewExpiry::Clear, &mut home.rules());
                 }
-                Step::Reload => if let Some(pack) = hash.listpack() {
+                Step::Reload(other) => if let Some(pack) = hash.listpack() {
+                    home.shapes.expect(shared_names(others.get(other).unwrap_or(&hash)));
                     hash = Hash::from_listpack(pack, &mut home.rules()).expect("it is valid");
+                    home.shapes.expect(None);
                 },
             }
             prop_assume!(!hash.is_table());
@@ -184,11 +194,12 @@ fn names_that_repeat_seldom_get_no_shape() {
 
 #[test]
 fn shapes_without_hashes_take_no_growing_memory() {
-    let mut home = Home::default();
+    let (mut home, account) = charged_home();
     for first in (0..300).map(|set| set * 40) {
         assert!(repeated(&mut home, &record(first..first + 40)).shared_bytes() > 0);
     }
     let of_sets = home.shapes.allocated() - home.shapes.neighbors.allocated();
+    let of_sets = of_sets + account.load(Relaxed) as usize;
     assert!(of_sets < 4500, "{of_sets}");
     // The counts of single names follow the recent writes, and the data.
     home.shapes.fit_to(1000);
@@ -196,18 +207,42 @@ fn shapes_without_hashes_take_no_growing_memory() {
     assert!(all < 4500, "{all}");
 }
 
-#[test]
-fn shapes_are_charged_while_they_live() {
+/// A home, and the account of its shapes.
+fn charged_home() -> (Home, Arc<AtomicU64>) {
     let account = Arc::new(AtomicU64::new(0));
-    let mut home = Home {
+    let home = Home {
         shapes: Shapes::charged_to(account.clone()),
         ..Home::default()
     };
+    (home, account)
+}
+
+#[test]
+fn shapes_and_their_table_are_charged_while_they_live() {
+    let (mut home, account) = charged_home();
     let hash = repeated(&mut home, &record(0..40));
-    assert_eq!(account.load(Relaxed), hash.shared_bytes() as u64);
+    let of_table = account.load(Relaxed) - hash.shared_bytes() as u64;
+    assert!((1..200).contains(&of_table), "{of_table}");
     drop(hash);
     home.shapes.fit_to(0);
     assert_eq!((account.load(Relaxed), home.shapes.allocated()), (0, 0));
+}
+
+#[test]
+fn the_names_that_a_load_expects_also_serve_later_hashes() {
+    let names = shared_names(&repeated(&mut Home::default(), &record(0..20)));
+    let mut home = Home::default();
+    home.shapes.expect(names);
+    let loaded = home.create(&record([99].into_iter().chain(0..20)), 1);
+    home.shapes.expect(None);
+    assert_eq!(loaded.sharing().map(|it| it.used().count()), Some(20));
+    assert_eq!(
+        home.create(&record(0..20), 20)
+            .packed_bytes()
+            .unwrap()
+            .len(),
+        20
+    );
 }
 
 #[test]
@@ -244,15 +279,21 @@ fn bytes_of(hashes: &[Hash]) -> usize {
     sizes.sum()
 }
 
-/// The memory of the same hashes after a restart, against their memory now.
+/// The memory of the same hashes after the load of a file that does not name their shapes, against their memory now. It is the highest ratio of two seeds, as the
+/// seed decides which names are anchors.
 fn growth_by_load(running: &[Hash]) -> f64 {
-    let mut restarted = Home::default();
-    let loaded = Vec::from_iter(running.iter().map(|hash| {
-        let pack = hash.listpack().expect("it is small");
-        Hash::from_listpack(pack, &mut restarted.rules()).expect("it is valid")
-    }));
-    assert!(running.iter().map(pairs_of).eq(loaded.iter().map(pairs_of)));
-    bytes_of(&loaded) as f64 / bytes_of(running) as f64
+    let packs = Vec::from_iter(running.iter().filter_map(Hash::listpack));
+    let bytes_after_load = |seed| {
+        let (mut restarted, account) = charged_home();
+        restarted.seed = seed;
+        let load = |pack: &Listpack| Hash::from_listpack(pack.clone(), &mut restarted.rules());
+        let loaded = Vec::from_iter(packs.iter().filter_map(load));
+        assert!(running.iter().map(pairs_of).eq(loaded.iter().map(pairs_of)));
+        restarted.shapes.fit_to(1);
+        loaded.iter().map(Hash::allocated).sum::<usize>() + account.load(Relaxed) as usize
+    };
+    let most = (1..=2).map(bytes_after_load).max();
+    most.unwrap_or_default() as f64 / bytes_of(running) as f64
 }
 
 #[test]
@@ -361,11 +402,12 @@ fn an_expiry_keeps_the_names_shared() {
 fn a_name_that_occurs_twice_is_noticed_despite_a_shape() {
     let mut home = Home::default();
     let twice = record((0..20).chain([7]));
-    let _shared = repeated(&mut home, &record(0..20));
+    let shared = repeated(&mut home, &record(0..20));
     let elements = twice
         .iter()
         .flat_map(|(name, value)| [&name[..], &value[..]]);
     let pack = Listpack::of(elements.map(Element::from));
+    home.shapes.expect(shared_names(&shared));
     for _ in 0..100 {
         assert!(Hash::from_listpack(pack.clone(), &mut home.rules()).is_none());
         assert_eq!(pairs_of(&home.create(&twice, 21)), record(0..20));

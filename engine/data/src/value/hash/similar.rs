@@ -14,10 +14,12 @@ use super::name_hashes::NameHashes;
 use super::shape::Shape;
 use super::shapes::{Match, Shapes};
 use crate::packed::text::Text;
-use crate::table::hash::HashSeed;
+use crate::table::hash::{HashSeed, hash};
 
 /// Number of anchors of a hash. If half of its names are frequent, one hash in sixteen has none of them as an anchor.
 const ANCHORS: usize = 4;
+/// Number of lowest hashes that lead to a shape. They are more than a hash's anchors, as a hash may lack some of the names.
+const ENTERED_ANCHORS: usize = 2 * ANCHORS;
 /// Number of times that anchors are looked up for one hash.
 const ROUNDS: usize = 2;
 /// Most bytes that a field needs to refer to a name of its shape.
@@ -26,10 +28,9 @@ const REFERENCE_BYTES: usize = 2;
 const MIN_SAVED_BYTES: isize = 16;
 /// A shape grows to at most twice the names of a hash, and this many more, so that references stay short.
 const SPARE_NAMES: usize = 32;
-/// A kind of hashes gets a shape of its own if at least one in so many of its names tells it from other kinds.
-const MAX_NAMES_PER_USUAL: usize = 4;
-/// The repeats of such names count this many times. Each hash that a load meets before their shape keeps its names for good.
-const WEIGHT_OF_KIND: usize = 2;
+/// One in so many hashes counts its names beside its shape, instead of beside an anchor. A frequent name with a high hash is seldom
+/// an anchor among rare names, and would never join the shape.
+const HASHES_PER_SAMPLE: u64 = 16;
 
 /// A name of a hash that its shape lacks, and that many hashes have had.
 struct Frequent<'n> {
@@ -57,7 +58,7 @@ impl Shapes {
         names: impl ExactSizeIterator<Item = Text<'n>> + Clone,
         hashes: &NameHashes,
     ) -> (Option<Match>, u64) {
-        let mut anchors = lowest(hashes.all.iter().copied());
+        let mut anchors: [u64; ANCHORS] = lowest(hashes.all.iter().copied());
         let mut compared = ArrayVec::<_, { ROUNDS * ANCHORS }>::new();
         let (mut best, mut most_saved) = (None, MIN_SAVED_BYTES);
         for _ in 0..ROUNDS {
@@ -83,33 +84,98 @@ impl Shapes {
         (best, anchors[0])
     }
 
-    /// Counts an anchor of [`Shapes::find_similar`]. If many earlier hashes have had to store its name, returns the number of hashes
-    /// since then.
+    /// Counts an anchor of [`Shapes::find_similar`]. Returns an anchor beside which the hash's names are worth counting, because many
+    /// earlier hashes have had to store its name.
     #[inline]
-    pub(super) fn count_anchor(&mut self, anchor: u64, hashes: &NameHashes) -> Option<u32> {
-        let repeats = (anchor != u64::MAX)
-            .then(|| self.neighbors.count(key_of(anchor), hashes.name_bytes))?;
-        (repeats >= MIN_REPEATS).then(|| repeats - MIN_REPEATS + 1)
+    pub(super) fn count_anchor(
+        &mut self,
+        anchor: u64,
+        similar: Option<&Match>,
+        hashes: &NameHashes,
+    ) -> Option<u64> {
+        if anchor == u64::MAX {
+            return None;
+        }
+        let sampled = similar.filter(|_| hashes.fingerprint().is_multiple_of(HASHES_PER_SAMPLE));
+        let anchor = sampled.map_or(anchor, |similar| similar.shape.fingerprint);
+        (self.neighbors.count(key_of(anchor), hashes.name_bytes) >= MIN_REPEATS).then_some(anchor)
     }
 
-    /// Counts the names that `former` lacks beside their anchor, as has been done for `counted` hashes. Returns a shape with the
-    /// frequent ones, too, once they have cost more than it will.
+    /// Counts the names of a hash beside their anchor. Returns a new shape once the frequent names that `former` lacks have cost
+    /// more than the shape will.
     #[inline(never)]
     pub(super) fn grow<'n>(
         &mut self,
         former: Option<&Match>,
         names: impl ExactSizeIterator<Item = Text<'n>> + Clone,
         hashes: &NameHashes,
-        (anchor, counted): (u64, u32),
+        anchor: u64,
         seed: HashSeed,
     ) -> Option<Match> {
-        let keys_beside_anchor = hashes.all.iter().map(|hash| hash ^ anchor.rotate_left(32));
+        let frequent = self.count_beside(anchor, former, names.clone(), hashes);
+        let repeated_bytes: usize = frequent.iter().map(Frequent::repeated_bytes).sum();
+        let former_bytes = former.map_or(0, |former| former.shape.allocated());
+        if repeated_bytes < MIN_REPEATED_BYTES.max(former_bytes) {
+            return None;
+        }
+        // `former` may be the shape of another tenant, whose own names have never occurred beside this anchor.
+        let has_occurred = |name: Text<'_>| {
+            let key = name.with_bytes(|name| key_beside(anchor, hash(name, seed)));
+            self.neighbors.repeats(key) > 0
+        };
+        let kept = former.into_iter().flat_map(placed_names);
+        let kept = kept.filter(|(_, is_absent, name)| !is_absent || has_occurred(*name));
+        let added = (frequent.iter()).map(|name| (Some(name.position), false, name.name));
+        let mut all = Vec::from_iter(added.chain(kept));
+        for name in &frequent {
+            self.neighbors.forget(name.key);
+        }
+        if all.len() > 2 * names.len() + SPARE_NAMES {
+            return None;
+        }
+        all.sort_by_key(|(position, is_absent, _)| (*position, *is_absent));
+        let all = all.iter().map(|(.., name)| *name);
+        let (found, saved) = compare(self.create(all.clone(), seed)?, names);
+        if saved <= MIN_SAVED_BYTES {
+            return None;
+        }
+        let added = frequent.iter().map(|name| hashes.all[name.position]);
+        self.enter_anchors(&found.shape, &NameHashes::of(all, seed), added);
+        Some(found)
+    }
+
+    /// Lets anchors lead to a new shape: its lowest hashes, the lowest of the names that it has `added` to the former shape, and
+    /// all that have led to another shape.
+    fn enter_anchors(
+        &mut self,
+        shape: &Arc<Shape>,
+        hashes: &NameHashes,
+        added: impl Iterator<Item = u64>,
+    ) {
+        let all = hashes.all.iter().copied();
+        let anchors: [[u64; ENTERED_ANCHORS]; 2] = [lowest(all.clone()), lowest(added)];
+        for hash in all {
+            if anchors.as_flattened().contains(&hash) || self.get(key_of(hash)).is_some() {
+                self.enter(key_of(hash), shape);
+            }
+        }
+    }
+
+    /// Counts all names of a hash, and returns the frequent ones that `former` lacks.
+    fn count_beside<'n>(
+        &mut self,
+        anchor: u64,
+        former: Option<&Match>,
+        names: impl Iterator<Item = Text<'n>>,
+        hashes: &NameHashes,
+    ) -> Vec<Frequent<'n>> {
+        let keys = hashes.all.iter().map(|hash| key_beside(anchor, *hash));
+        keys.clone().for_each(|key| self.neighbors.prefetch(key));
         let mut indices = former.into_iter().flat_map(Match::indices);
         let mut frequent = Vec::new();
-        for (position, (name, key)) in names.clone().zip(keys_beside_anchor).enumerate() {
-            if indices.next().flatten().is_none()
-                && let repeats @ MIN_REPEATS.. = self.neighbors.count(key, name.len())
-            {
+        for (position, (name, key)) in names.zip(keys).enumerate() {
+            let repeats = self.neighbors.count(key, name.len());
+            if indices.next().flatten().is_none() && repeats >= MIN_REPEATS {
                 frequent.push(Frequent {
                     position,
                     name,
@@ -118,49 +184,13 @@ impl Shapes {
                 });
             }
         }
-        // Many names that usually occur together mark a kind of hashes. Those of a large vocabulary don't.
-        let usual = frequent
-            .iter()
-            .filter(|it| it.repeats > counted / 2)
-            .count();
-        let is_kind = usual * MAX_NAMES_PER_USUAL >= names.len();
-        // A kind gets a shape of its own, instead of one with the names of another kind.
-        let extended = former.filter(|former| {
-            let absent = former
-                .shape
-                .len()
-                .saturating_sub(former.indices().flatten().count());
-            !is_kind || absent < usual / 2
-        });
-        let (former_names, former_bytes) =
-            extended.map_or((0, 0), |it| (it.shape.len(), it.shape.allocated()));
-        let repeated_bytes: usize = frequent.iter().map(Frequent::repeated_bytes).sum();
-        let weight = if is_kind { WEIGHT_OF_KIND } else { 1 };
-        if weight * repeated_bytes < MIN_REPEATED_BYTES + former_bytes
-            || former_names + frequent.len() > 2 * names.len() + SPARE_NAMES
-        {
-            return None;
-        }
-        frequent.iter().for_each(|it| self.neighbors.forget(it.key));
-        let mut all = Vec::from_iter(
-            frequent
-                .iter()
-                .map(|it| (Some(it.position), false, it.name)),
-        );
-        let kept = former.into_iter().flat_map(placed_names);
-        all.extend(kept.filter(|(_, is_absent, _)| extended.is_some() || !is_absent));
-        all.sort_by_key(|(position, is_absent, _)| (*position, *is_absent));
-        let all = all.iter().map(|(.., name)| *name);
-        let (found, saved) = compare(self.create(all.clone())?, names);
-        if saved <= MIN_SAVED_BYTES {
-            return None;
-        }
-        // Any of the names may be an anchor, as hashes lack some, and other shapes have some.
-        for hash in NameHashes::of(all, seed).all {
-            self.enter(key_of(hash), &found.shape);
-        }
-        Some(found)
+        frequent
     }
+}
+
+/// The key of the count of a name with this hash beside an anchor.
+fn key_beside(anchor: u64, hash: u64) -> u64 {
+    hash ^ anchor.rotate_left(32)
 }
 
 /// The names of a hash's shape, each with its position in the hash and `false`. A name that is absent there has the position of its
@@ -191,10 +221,10 @@ fn anchors_outside(found: &Match, hashes: &NameHashes) -> [u64; ANCHORS] {
 }
 
 /// The lowest hashes in ascending order, and then `u64::MAX`.
-fn lowest(hashes: impl Iterator<Item = u64>) -> [u64; ANCHORS] {
-    let mut lowest = [u64::MAX; ANCHORS];
+fn lowest<const COUNT: usize>(hashes: impl Iterator<Item = u64>) -> [u64; COUNT] {
+    let mut lowest = [u64::MAX; COUNT];
     for mut higher in hashes {
-        if higher < lowest[ANCHORS - 1] {
+        if higher < lowest[COUNT - 1] {
             for place in &mut lowest {
                 (*place, higher) = (higher.min(*place), higher.max(*place));
             }

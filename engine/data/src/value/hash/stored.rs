@@ -6,7 +6,7 @@ use super::field_table::FieldTable;
 use super::name_hashes::NameHashes;
 use super::packed::Packed;
 use super::timed::Timed;
-use super::{Form, Hash, Rules};
+use super::{Form, Hash, Rules, Shapes};
 use crate::packed::listpack::{self, Listpack};
 use crate::packed::text::Text;
 use crate::table::hash::HashSeed;
@@ -111,6 +111,11 @@ pub(super) fn pack_distinct<'t>(
     rules: &mut Rules<'_>,
 ) -> Option<Packed> {
     let names = pairs.clone().map(|(name, _)| name);
+    if let expected @ Some(_) = rules.shapes.as_deref_mut().and_then(Shapes::take_expected) {
+        let (packed, is_distinct) = Packed::of(pairs, bytes, expected);
+        let prove = || NameHashes::of(names.clone(), rules.seed).prove_distinct(names.clone());
+        return (is_distinct || prove()).then_some(packed);
+    }
     let hashes = NameHashes::of(names.clone(), rules.seed);
     let shapes = rules.shapes.as_deref_mut();
     let found = shapes.and_then(|shapes| shapes.find(names.clone(), &hashes, rules.seed));
