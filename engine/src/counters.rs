@@ -14,11 +14,13 @@ macro_rules! counters {
 
         impl $Counters {
             /// Combines each counter with that of `other`.
+            #[inline]
             pub fn each(self, other: Self, join: impl Fn(u64, u64) -> u64) -> Self {
                 $Counters { $( $counter: join(self.$counter, other.$counter), )* }
             }
 
             /// Adds the counters of `other`.
+            #[inline]
             pub fn add(&mut self, other: Self) {
                 *self = self.each(other, u64::wrapping_add);
             }

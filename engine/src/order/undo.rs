@@ -56,6 +56,7 @@ pub(super) struct Uncommitted {
     touched: Vec<KeyName>,
     changes: u64,
     more_elements: i64,
+    /// The script's counts. Between `begin` and `end` the shard's counts at `begin` are subtracted from them.
     stats: ShardStats,
     /// Counters of the shard at the last `begin`.
     before: Before,
@@ -88,7 +89,6 @@ struct Before {
     touched: usize,
     changes: u64,
     more_elements: i64,
-    stats: ShardStats,
 }
 
 impl Uncommitted {
@@ -99,8 +99,8 @@ impl Uncommitted {
             touched: shard.waiting.touched_len(),
             changes: shard.changes,
             more_elements: shard.more_elements,
-            stats: shard.stats,
         };
+        self.stats.subtract(&shard.stats);
         self.exchange_log(shard);
         shard.begin_recording(self.record.take());
     }
@@ -122,7 +122,7 @@ impl Uncommitted {
         );
         self.changes += shard.changes - self.before.changes;
         self.more_elements += shard.more_elements - self.before.more_elements;
-        self.stats.add(shard.stats.since(self.before.stats));
+        self.stats.add(shard.stats);
     }
 
     /// True if the script holds all locks.

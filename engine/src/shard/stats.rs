@@ -53,9 +53,10 @@ crate::counters! {
 }
 
 impl ShardStats {
-    /// The difference to earlier values.
-    pub(crate) fn since(self, before: ShardStats) -> ShardStats {
-        self.each(before, u64::wrapping_sub)
+    /// The reverse of [`ShardStats::add`].
+    #[inline]
+    pub(crate) fn subtract(&mut self, other: &ShardStats) {
+        *self = self.each(*other, u64::wrapping_sub);
     }
 
     /// Subtracts what was counted for commands that were undone.

@@ -48,7 +48,7 @@ pub(super) struct Loaded {
     /// The compiled code of libraries, by their names.
     libraries: HashMap<Vec<u8>, Rc<LoadedLibrary>>,
     /// Functions by their lower-case names.
-    functions: HashMap<Vec<u8>, LoadedFunction>,
+    functions: HashMap<Vec<u8>, LoadedFunction, foldhash::fast::RandomState>,
     /// The library to which the last run belongs; None for a script.
     pub called: Option<Rc<LoadedLibrary>>,
     generation: u64,

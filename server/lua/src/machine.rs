@@ -260,8 +260,8 @@ impl Machine {
         (context.json != context.first_json).then_some(context.json)
     }
 
-    /// Returns the reply of the last run. Small buffers stay for the next run; large ones are released.
-    pub fn take_reply(&mut self) -> Vec<u8> {
+    /// Returns the reply of the last run, and takes `spare` as the buffer for the next one. Releases the other buffers if they are large.
+    pub fn take_reply(&mut self, mut spare: Vec<u8>) -> Vec<u8> {
         let mut context = self.context();
         if context.call.words.allocated() > KEPT_BUFFER {
             context.call.words = OwnedArgs::new();
@@ -269,10 +269,8 @@ impl Machine {
         if context.text.capacity() > KEPT_TEXT_BYTES {
             context.text = Vec::new();
         }
-        match context.reply.capacity() > KEPT_BUFFER {
-            true => std::mem::take(&mut context.reply),
-            false => context.reply.clone(),
-        }
+        spare.clear();
+        std::mem::replace(&mut context.reply, spare)
     }
 }
 

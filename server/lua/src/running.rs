@@ -13,6 +13,7 @@ use engine::command::args::Args;
 use engine::effect::readers::Readers;
 use engine::resp::reply::Protocol;
 use mlua_sys as ffi;
+use smallvec::SmallVec;
 
 use super::call_context::{CallContext, Pause};
 use super::context_ptr::ContextPtr;
@@ -42,11 +43,11 @@ pub(super) fn new_stack() -> Option<DefaultStack> {
 }
 
 /// The kind of code that runs, with its name for error messages.
-pub enum Entry {
+pub enum Entry<'a> {
     /// A script, which reads `KEYS` and `ARGV`.
     Script(Sha),
     /// A function, which gets its keys and arguments as parameters.
-    Function(Vec<u8>),
+    Function(&'a [u8]),
 }
 
 /// The input of one run.
@@ -54,7 +55,7 @@ pub struct Invocation<'a> {
     /// The code, from [`Machine::compile`] or [`Machine::function`].
     pub code: LuaRef,
     /// Kind and name of the code.
-    pub entry: Entry,
+    pub entry: Entry<'a>,
     /// The keys, followed by the other arguments.
     pub words: Args<'a>,
     /// Number of keys; at most the number of words.
@@ -104,13 +105,18 @@ impl Running {
         context.waiting_bytes = machine.used_memory();
         context.turn_began = invocation.now;
         context.busy_threshold = invocation.time_slice;
-        let (code, entry, keys) = (invocation.code, invocation.entry, invocation.keys);
+        let (code, keys) = (invocation.code, invocation.keys);
+        // The coroutine may outlive the words of the command.
+        let (sha, name) = match invocation.entry {
+            Entry::Script(sha) => (Some(sha), SmallVec::<u8, 32>::new()),
+            Entry::Function(name) => (None, name.iter().copied().collect()),
+        };
         let stack = machine.call_stack.take().expect("the machine is idle");
         let script = Coroutine::with_stack(stack, move |yielder: &Yielder<(), Pause>, ()| {
             machine.context().yielder = yielder;
-            match entry {
-                Entry::Script(sha) => machine.run_script(code, sha, keys),
-                Entry::Function(name) => machine.run_function(code, &name, keys),
+            match sha {
+                Some(sha) => machine.run_script(code, sha, keys),
+                None => machine.run_function(code, &name, keys),
             }
             machine.context().yielder = std::ptr::null();
             machine

@@ -74,7 +74,7 @@ fn reply(turn: Turn) -> String {
     let Turn::Ended(mut machine) = turn else {
         panic!("the script has paused")
     };
-    String::from_utf8(machine.take_reply()).unwrap()
+    String::from_utf8(machine.take_reply(Vec::new())).unwrap()
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_long_script_pauses_and_calls_nothing_once_it_is_terminated() {
     let Turn::Paused(running, Pause::Long) = begin(text, &mut host) else {
         panic!("the script does not pause")
     };
-    let reply = running.end("ERR enough", &mut host).take_reply();
+    let reply = running.end("ERR enough", &mut host).take_reply(Vec::new());
     assert!(reply.starts_with(b"-ERR enough"));
     assert_eq!(host.calls, 0);
 }
@@ -185,7 +185,7 @@ fn only_writes_to_objects_of_the_library_make_it_stateful() {
         let invocation = Invocation {
             json: Default::default(),
             code: machine.function(&libraries, b"f").unwrap().0,
-            entry: Entry::Function(b"f".to_vec()),
+            entry: Entry::Function(b"f"),
             words: words.as_args(),
             keys: 0,
             protocol: Protocol::Resp2,
@@ -202,7 +202,10 @@ fn only_writes_to_objects_of_the_library_make_it_stateful() {
         } else {
             b":1\r\n"
         };
-        assert!(machine.take_reply().starts_with(expected), "{code}");
+        assert!(
+            machine.take_reply(Vec::new()).starts_with(expected),
+            "{code}"
+        );
         assert_eq!(machine.is_call_stateful(), is_stateful, "{code}");
     }
 }

@@ -70,7 +70,7 @@ pub(super) struct RunContext {
     pub flags: ScriptFlags,
     /// Script or function.
     pub origin: Origin,
-    /// The words of FCALL, for FUNCTION STATS. None for a script.
+    /// The words of FCALL, for FUNCTION STATS. None for a script, and until the first suspension.
     pub command: Option<OwnedArgs>,
     /// True if the script may also call commands marked `noscript`.
     pub calls_all: bool,

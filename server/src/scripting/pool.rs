@@ -46,6 +46,9 @@ const KEPT: usize = 4;
 /// Machines that use more memory than this, in bytes, are discarded after their script.
 const KEPT_BYTES: usize = 64 << 20;
 
+/// Largest capacity of a reply's buffer that is used again.
+const KEPT_REPLY_BYTES: usize = 64 << 10;
+
 /// Time after which a script pauses if other cores wait for it.
 const FIRST_SLICE: Duration = Duration::from_millis(1);
 
@@ -68,6 +71,8 @@ pub struct Pool {
     digests: Digests,
     generation: u64,
     settings: Arc<Settings>,
+    /// The buffer of the last reply, which the next script's machine gets in exchange for its own.
+    spare_reply: Vec<u8>,
     /// Statistics, ACL denials and MONITOR lines that are not published yet.
     traces: Traces,
     /// Users with their ACL rules.
@@ -78,11 +83,11 @@ pub struct Pool {
 }
 
 /// The script or function that a command runs.
-struct Wanted {
+struct Wanted<'a> {
     /// The script's digest; for functions the digest of their name.
     sha: Sha,
     /// Name of the function; None for scripts.
-    function: Option<Vec<u8>>,
+    function: Option<&'a [u8]>,
     keys: usize,
     is_read_only: bool,
 }
@@ -123,6 +128,7 @@ impl Pool {
             digests: Digests::default(),
             generation: 0,
             settings,
+            spare_reply: Vec::new(),
             traces: Traces::default(),
             users,
             observers: None,
@@ -304,59 +310,61 @@ impl Pool {
             .running
             .go_on(reply, &mut context.host(Some(script_shard)));
         context.held_bytes = script_shard.held_bytes();
-        self.step(turn, context, waits.sha)
+        match turn {
+            Turn::Ended(machine) => self.conclude(machine, &mut context, waits.sha),
+            Turn::Paused(running, pause) => self.suspend(SuspendedScript {
+                running,
+                context,
+                sha: waits.sha,
+                pause,
+            }),
+        }
     }
 
-    fn step(&mut self, turn: Turn, mut context: Box<RunContext>, sha: Sha) -> Step {
-        match turn {
-            Turn::Ended(mut machine) => {
-                runtime::thread::count_script();
-                self.forget_slow(&context);
-                let is_stateful = machine.is_call_stateful();
-                if is_stateful && !machine.is_shared {
-                    machine.roll_back();
-                    machine.take_reply();
-                    context.traces.clear();
-                    self.keep(machine, context.traces);
-                    return Step::NeedsAllLocks;
-                }
-                if let Some(mut seen) = context.key_recorder.take() {
-                    if is_stateful {
-                        seen.require_all_locks();
-                    }
-                    if seen.needs_all_locks() {
-                        self.serial_time
-                            .add(context.sampled_runs, context.elapsed());
-                    }
-                    if context.learns {
-                        self.learned.entry(sha).or_default().learn(seen);
-                    }
-                }
-                self.end(machine, context.origin, context.traces)
+    /// Commits a run that has reached its end, or rolls it back if it has to be repeated under all locks.
+    fn conclude(&mut self, mut machine: Box<Machine>, context: &mut RunContext, sha: Sha) -> Step {
+        runtime::thread::count_script();
+        self.forget_slow(context);
+        let mut traces = std::mem::take(&mut context.traces);
+        let is_stateful = machine.is_call_stateful();
+        if is_stateful && !machine.is_shared {
+            machine.roll_back();
+            machine.take_reply(Vec::new());
+            traces.clear();
+            self.keep(machine, traces);
+            return Step::NeedsAllLocks;
+        }
+        if let Some(mut seen) = context.key_recorder.take() {
+            if is_stateful {
+                seen.require_all_locks();
             }
-            Turn::Paused(running, pause) => {
-                let was_slow = context.slow.is_some();
-                let ending = context.supervise(
-                    sha,
-                    &self.time_limits,
-                    &self.process.scripting.busy,
-                    &mut self.traces,
-                );
-                if !was_slow && context.slow.is_some() {
-                    // Any core may have commands that wait for the script.
-                    self.process.threads.wake_all();
-                }
-                let waits = SuspendedScript {
-                    running,
-                    context,
-                    sha,
-                    pause,
-                };
-                match ending {
-                    Some(ending) => self.end_early(waits, ending),
-                    None => Step::Suspended(waits),
-                }
+            if seen.needs_all_locks() {
+                self.serial_time
+                    .add(context.sampled_runs, context.elapsed());
             }
+            if context.learns {
+                self.learned.entry(sha).or_default().learn(seen);
+            }
+        }
+        self.end(machine, context.origin, traces)
+    }
+
+    /// Lets a script wait that has yielded, unless it has to end early.
+    fn suspend(&mut self, mut waits: SuspendedScript) -> Step {
+        let was_slow = waits.context.slow.is_some();
+        let ending = waits.context.supervise(
+            waits.sha,
+            &self.time_limits,
+            &self.process.scripting.busy,
+            &mut self.traces,
+        );
+        if !was_slow && waits.context.slow.is_some() {
+            // Any core may have commands that wait for the script.
+            self.process.threads.wake_all();
+        }
+        match ending {
+            Some(ending) => self.end_early(waits, ending),
+            None => Step::Suspended(waits),
         }
     }
 
@@ -389,7 +397,7 @@ impl Pool {
         if let Some(settings) = machine.changed_json_settings() {
             self.json_settings(origin).set(settings);
         }
-        let reply = machine.take_reply();
+        let reply = machine.take_reply(std::mem::take(&mut self.spare_reply));
         self.traces.append(&mut traces);
         self.keep(machine, traces);
         Step::Ended(reply)
@@ -468,16 +476,13 @@ impl Pool {
         let words = start.args.skip(3);
         let began = uptime();
         let sampled_runs = self.serial_time.begin_run(began);
-        let mut context = Box::new(RunContext {
+        let mut context = RunContext {
             db: start.db,
             caller: start.caller,
             permissions,
             flags,
             origin: wanted.origin(),
-            command: wanted
-                .function
-                .is_some()
-                .then(|| OwnedArgs::copy(&start.args)),
+            command: None,
             calls_all: self.process.scripting.may_call_all.load(Ordering::Relaxed),
             is_read_only: wanted.is_read_only || flags.contains(ScriptFlags::NO_WRITES),
             restrictions,
@@ -497,7 +502,7 @@ impl Pool {
             delay: Duration::ZERO,
             traces,
             observers: self.observers.clone(),
-        });
+        };
         let invocation = Invocation {
             code: kept,
             json: self.json_settings(context.origin).get(),
@@ -511,7 +516,18 @@ impl Pool {
             time_slice: self.first_slice(script_shard),
         };
         let turn = Running::begin(machine, invocation, &mut context.host(Some(script_shard)));
-        Ok(self.step(turn, context, wanted.sha))
+        Ok(match turn {
+            Turn::Ended(machine) => self.conclude(machine, &mut context, wanted.sha),
+            Turn::Paused(running, pause) => {
+                context.command = wanted.function.map(|_| OwnedArgs::copy(&start.args));
+                self.suspend(SuspendedScript {
+                    running,
+                    context: Box::new(context),
+                    sha: wanted.sha,
+                    pause,
+                })
+            }
+        })
     }
 
     fn first_slice(&self, script_shard: &ScriptShard<'_>) -> Option<Duration> {
@@ -526,7 +542,7 @@ impl Pool {
     /// A function under all locks may not be undoable, so it gets the shared machine even if its library has no state yet.
     fn machine_for(
         &mut self,
-        wanted: &Wanted,
+        wanted: &Wanted<'_>,
         script_shard: &ScriptShard<'_>,
     ) -> Result<(Box<Machine>, Traces), CommandError> {
         if wanted.function.is_none() || !script_shard.is_everything() {
@@ -573,10 +589,10 @@ impl Pool {
     fn find(
         &self,
         machine: &mut Machine,
-        wanted: &Wanted,
+        wanted: &Wanted<'_>,
         start: Start<'_>,
     ) -> Result<(LuaRef, ScriptFlags), CommandError> {
-        if let Some(name) = &wanted.function {
+        if let Some(name) = wanted.function {
             return machine.function(&self.process.scripting.libraries, name);
         }
         // A primary or an AOF may name its script by the digest at any later time.
@@ -666,7 +682,7 @@ fn compile(machine: &mut Machine, sha: Sha, script: &Script) -> Result<LuaRef, C
     })
 }
 
-impl Wanted {
+impl<'a> Wanted<'a> {
     fn origin(&self) -> Origin {
         match self.function {
             Some(_) => Origin::Function,
@@ -674,9 +690,9 @@ impl Wanted {
         }
     }
 
-    fn of(start: Start<'_>, digests: &mut Digests) -> Result<Wanted, CommandError> {
+    fn of(start: Start<'a>, digests: &mut Digests) -> Result<Self, CommandError> {
         let args = start.args;
-        let function = names_function(start.command).then(|| args.at(1).to_vec());
+        let function = names_function(start.command).then(|| args.at(1));
         let keys = number_of_keys(&args).map_err(|why| match (&function, why) {
             (Some(_), why) if why == CommandError::NOT_AN_INTEGER => {
                 CommandError::new("ERR Bad number of keys provided")
@@ -775,6 +791,9 @@ impl Pool {
         match step {
             Step::Ended(reply) => {
                 out.extend_from_slice(&reply);
+                if reply.capacity() <= KEPT_REPLY_BYTES {
+                    self.spare_reply = reply;
+                }
                 ScriptResult::Ended
             }
             Step::Aborted(reply) => {
