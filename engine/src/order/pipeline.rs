@@ -7,11 +7,14 @@
 //!   holds after a blocked command was served.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::collections::VecDeque;
 
 use super::runs::RunReplies;
 use super::stamp::Stamp;
-use crate::command::table::CommandId;
+use crate::command::id::Known;
+use crate::command::spec::Run;
+use crate::command::table::{CommandId, table};
 use crate::resp::outgoing::{LARGE, Outgoing};
 use crate::resp::spliced::{Spliced, bulk_len};
 use crate::value::string::shared::SharedBytes;
@@ -28,6 +31,9 @@ pub struct Pipeline {
     /// Number of places at the start of `places` whose replies have left.
     sent: u32,
     places: Vec<ReplyPlace>,
+    /// Number of places at the start of `places` that [`Pipeline::awaits_shards`] has passed. Without this number a pipeline of
+    /// subscriptions, each of which leaves a place, would take quadratic time.
+    searched: Cell<u32>,
     /// Small replies that wait for earlier ones. Some of the bytes may be sent already.
     early: Vec<u8>,
     /// Push messages and large replies in order, each with the number of the place before which it is sent.
@@ -68,6 +74,13 @@ enum Aside {
     Shared(SharedBytes),
     /// A reply with such strings.
     Spliced(Box<Spliced>),
+}
+
+/// False for the commands that a client's core runs itself.
+pub fn runs_on_shards(command: CommandId) -> bool {
+    command.is(Known::Exec)
+        || command.is(Known::Watch)
+        || !matches!(table().row(command).run, Run::Session(_))
 }
 
 impl Pipeline {
@@ -224,6 +237,22 @@ impl Pipeline {
     pub fn unanswered(&self) -> impl Iterator<Item = CommandId> {
         (self.sent..self.places.len() as u32)
             .filter_map(|index| self.command(self.first.wrapping_add(index)))
+    }
+
+    /// True if an unanswered command [runs on shards](runs_on_shards).
+    pub fn awaits_shards(&self) -> bool {
+        self.search_further(runs_on_shards)
+    }
+
+    /// True if an unanswered command `is_wanted`. Invariant: all calls pass the same function.
+    fn search_further(&self, is_wanted: impl Fn(CommandId) -> bool) -> bool {
+        let end = self.places.len() as u32;
+        let found = (self.searched.get().max(self.sent)..end).find(|index| {
+            self.command(self.first.wrapping_add(*index))
+                .is_some_and(&is_wanted)
+        });
+        self.searched.set(found.unwrap_or(end));
+        found.is_some()
     }
 
     /// Takes the reply of a command that was answered at once. It is sent after the replies of all earlier commands.
@@ -449,6 +478,8 @@ impl Pipeline {
 
     fn forget_sent(&mut self) {
         self.first = self.first.wrapping_add(self.sent);
+        self.searched
+            .update(|count| count.saturating_sub(self.sent));
         let depth = self.depth();
         self.places
             .copy_within(std::mem::take(&mut self.sent) as usize.., 0);
@@ -586,6 +617,29 @@ mod tests {
         assert_eq!((pipeline.held(), out.tail.as_slice()), (0, b"2".as_slice()));
         let moved = out.take_full().remove(1).into_buffer();
         assert_eq!(moved.as_ptr(), at);
+    }
+
+    #[test]
+    fn a_search_passes_each_place_once() {
+        let (mut pipeline, mut out) = (Pipeline::default(), Outgoing::default());
+        let (other, wanted) = (CommandId::from_index(1), CommandId::from_index(2));
+        let looks = Cell::new(0);
+        let is_wanted = |command| {
+            looks.update(|count| count + 1);
+            command == wanted
+        };
+        let mut open = VecDeque::new();
+        for turn in 0..5000 {
+            open.push_back(pipeline.wait(other, false));
+            let place = pipeline.wait(wanted, false);
+            assert!(pipeline.search_further(is_wanted));
+            pipeline.answer(place, b"1".into(), &mut out);
+            assert!(!pipeline.search_further(is_wanted));
+            if turn >= 100 {
+                pipeline.answer(open.pop_front().unwrap(), b"1".into(), &mut out);
+            }
+        }
+        assert_eq!(looks.get(), 2 * 5000);
     }
 
     /// A client may always have unanswered commands, so the buffer must shrink meanwhile.

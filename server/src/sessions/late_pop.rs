@@ -6,7 +6,6 @@
 //! it run: then neither a job nor a write is lost.
 
 use super::gates::Stop;
-use super::turns::runs_on_shards;
 use super::{Connection, Hold};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -64,7 +63,7 @@ pub(super) fn check(
         return None;
     }
     // Its own pushes count.
-    if connection.pipeline.unanswered().any(runs_on_shards) {
+    if connection.pipeline.awaits_shards() {
         return Some(Stop::Hold(Hold::Earlier));
     }
     let mut sources = key_positions(row.keys, args);

@@ -76,7 +76,7 @@ impl ServerCore {
         if subscribes && !self.pubsub.listen(&mut self.context) {
             return Some(self.sessions.turns.hold(connection));
         }
-        let has_earlier = || connection.pipeline.unanswered().any(runs_on_shards);
+        let has_earlier = || connection.pipeline.awaits_shards();
         match row.run {
             // A query reads its index on this core or asks other nodes, and has to find the client's earlier writes there.
             Run::Task(_) => return has_earlier().then_some(Hold::Earlier),
@@ -107,12 +107,6 @@ fn concerns_server(row: &Command) -> bool {
     let is_own = row.acl.intersects(Acl::CONNECTION.union(Acl::TRANSACTION))
         && !row.flags.contains(Flags::ADMIN);
     !is_own && !row.has(Traits::PRIVATE) && !row.flags.contains(Flags::ALLOW_BUSY)
-}
-
-pub(super) fn runs_on_shards(command: CommandId) -> bool {
-    command.is(Known::Exec)
-        || command.is(Known::Watch)
-        || !matches!(table().row(command).run, Run::Session(_))
 }
 
 /// Holds further commands on keys at the gates until [`end_administration`], and calls `then` when all locks may be requested.

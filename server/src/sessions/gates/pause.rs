@@ -4,9 +4,9 @@ use super::flags::WRITES;
 use super::{Candidate, Gate, Stop, When};
 use crate::sessions::Hold;
 use crate::sessions::pause::{Paused, Reason};
-use crate::sessions::turns::runs_on_shards;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::order::pipeline::runs_on_shards;
 
 /// Holds the commands that a pause stops.
 pub(super) const PAUSE: Gate = Gate {
