@@ -183,68 +183,66 @@ fn find(
     index: usize,
     start: Position,
 ) -> Result<(Option<Position>, Position), Problem> {
-    let (mut before, mut here) = (start, start);
-    let found = |before, here| Ok(((here != start).then_some(before), here));
+    // The operation before the wanted one may be among the last that were skipped.
+    let (mut here, mut ahead) = (start, start);
+    while let Some(next) = skip_eight(bytes, ahead).filter(|next| next.first <= index) {
+        (here, ahead) = (ahead, next);
+    }
+    let mut before = None;
     loop {
-        while let Some(len) = len_of_eight(bytes, here.at) {
-            if index < here.first + len {
-                break;
-            }
-            let last = usize::from(SPAN[usize::from(bytes[here.at + 7])]);
-            before = here.behind(7, len - last);
-            here = before.behind(1, last);
+        let op = bytes.get(here.at..).and_then(Op::read);
+        let op = op.ok_or(Problem::Corrupted)?;
+        if index < here.first + op.len() {
+            return Ok((before, here));
         }
-        // Reads operations one at a time, up to and including the next one of two bytes.
-        loop {
-            let byte = *bytes.get(here.at).ok_or(Problem::Corrupted)?;
-            let is_wide = byte >> 6 == 1;
-            let len = match is_wide {
-                false => usize::from(SPAN[usize::from(byte)]),
-                true => {
-                    let low = *bytes.get(here.at + 1).ok_or(Problem::Corrupted)?;
-                    (usize::from(byte & 63) << 8 | usize::from(low)) + 1
-                }
-            };
-            if index < here.first + len {
-                return found(before, here);
-            }
-            before = here;
-            here = here.behind(1 + usize::from(is_wide), len);
-            if is_wide {
-                break;
-            }
-        }
+        before = Some(here);
+        here = here.behind(op.size(), op.len());
     }
 }
 
-/// Returns the number of registers that the eight operations at offset `at` cover in total, if each of them takes one
-/// byte.
-fn len_of_eight(bytes: &[u8], at: usize) -> Option<usize> {
+/// Returns the position behind the operations that lie within the next eight bytes. It takes no branch for their kinds, which no
+/// processor could predict.
+#[inline]
+fn skip_eight(bytes: &[u8], from: Position) -> Option<Position> {
     const ONES: u64 = 0x0101_0101_0101_0101;
-    let eight = u64::from_le_bytes(*bytes.get(at..)?.first_chunk()?);
-    let (values, wide) = (eight >> 7 & ONES, eight >> 6 & !(eight >> 7) & ONES);
-    if wide != 0 {
-        return None;
-    }
-    // The length takes six bits for zeros and two for values, and is stored minus one.
-    let lens = eight & ((0x3f * ONES) ^ (values * 0x3c));
-    let pairs = (lens & 0x00ff_00ff_00ff_00ff) + (lens >> 8 & 0x00ff_00ff_00ff_00ff);
-    Some((pairs.wrapping_mul(0x0001_0001_0001_0001) >> 48) as usize + 8)
+    /// A product with this number has the low bits of all bytes in its highest byte.
+    const GATHER: u64 = 0x0102_0408_1020_4080;
+    let sum_of_bytes = |word: u64| {
+        let pairs = (word & 0x00ff_00ff_00ff_00ff) + (word >> 8 & 0x00ff_00ff_00ff_00ff);
+        (pairs.wrapping_mul(0x0001_0001_0001_0001) >> 48) as usize
+    };
+    let eight = u64::from_le_bytes(*bytes.get(from.at..)?.first_chunk()?);
+    // These words have the low bit of each byte set that is of their kind.
+    let resemble_wide = eight >> 6 & !(eight >> 7) & ONES;
+    let wide = WIDE_STARTS[(resemble_wide.wrapping_mul(GATHER) >> 56) as usize];
+    let cut_off = wide & 1 << 56;
+    let (wide, low_halves) = (wide ^ cut_off, wide << 8);
+    let narrow = ONES ^ (wide | low_halves | cut_off);
+    let values = eight >> 7 & narrow;
+    // A length is stored minus one. It takes six bits for zeros, and two for values.
+    let low_lens = eight & (((narrow * 0x3f) ^ (values * 0x3c)) | (low_halves * 0xff));
+    let registers = sum_of_bytes(low_lens) + (sum_of_bytes(eight & (wide * 0x3f)) << 8);
+    let ops = ((narrow | wide).wrapping_mul(ONES) >> 56) as usize;
+    Some(from.behind(8 - (cut_off >> 56) as usize, registers + ops))
 }
 
-/// Number of registers that an operation of one byte covers.
-const SPAN: [u8; 256] = {
-    let mut spans = [0; 256];
-    let mut byte = 0;
-    while byte < 256 {
-        spans[byte] = if byte < 128 {
-            (byte & 63) as u8 + 1
-        } else {
-            (byte & 3) as u8 + 1
-        };
-        byte += 1;
+/// For each set of eight bytes that resemble the start of a wide operation, the low bits of the bytes that are such a start. The
+/// second byte of a wide operation can have any value.
+static WIDE_STARTS: [u64; 256] = {
+    let mut table = [0; 256];
+    let mut set = 0;
+    while set < 256 {
+        let mut byte = 0;
+        while byte < 8 {
+            if set >> byte & 1 == 1 {
+                table[set] |= 1 << (8 * byte);
+                byte += 1;
+            }
+            byte += 1;
+        }
+        set += 1;
     }
-    spans
+    table
 };
 
 /// Returns the operations that replace `op` when one of its registers is raised. `first` is the first register of `op`.
@@ -317,5 +315,20 @@ impl Piece {
 
     fn value(&mut self, rank: u8, len: usize) {
         self.push(1 << 7 | (rank - 1) << 2 | (len - 1) as u8);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn a_skip_passes_the_operations_that_eight_bytes_hold(eight in prop::array::uniform8(prop_oneof![any::<u8>(), 64..128_u8])) {
+            let start = Position { at: 0, first: 0 };
+            let end = ops(&eight).fold(start, |end, op| end.behind(op.size(), op.len()));
+            prop_assert_eq!(skip_eight(&eight, start), Some(end));
+        }
     }
 }
