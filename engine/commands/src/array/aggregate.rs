@@ -128,6 +128,13 @@ impl Number {
         }
     }
 
+    fn integer(self) -> Option<i64> {
+        match self {
+            Number::Integer(number) => Some(number),
+            Number::Float(_) => None,
+        }
+    }
+
     fn float(self) -> LongDouble {
         match self {
             Number::Integer(number) => number.into(),
@@ -203,22 +210,38 @@ impl Visitor for Aggregation {
         _: &mut ReplyWriter<'_>,
     ) -> Result<Visited, CommandError> {
         budget.spend(match &mut self.operation {
-            Operation::Sum { sum, is_nan } => reduce(sum, elements, |sum, number| {
-                let next = sum.map_or(Some(number), |sum| sum.plus(number));
-                *is_nan |= next.is_none();
-                next
-            }),
-            Operation::Extreme { wanted, best } => reduce(best, elements, |best, number| {
-                best.is_none_or(|best| number.compare(best) == *wanted)
-                    .then_some(number)
-            }),
-            Operation::Bitwise { join, bits } => reduce(bits, elements, |bits, number| {
-                let number = number.truncated()?;
-                let bits = bits.and_then(Number::truncated);
-                Some(Number::Integer(
-                    bits.map_or(number, |bits| join(bits, number)),
-                ))
-            }),
+            Operation::Sum { sum, is_nan } => {
+                reduce(sum, elements, i64::checked_add, |sum, number| {
+                    let next = sum.map_or(Some(number), |sum| sum.plus(number));
+                    *is_nan |= next.is_none();
+                    next
+                })
+            }
+            Operation::Extreme { wanted, best } => {
+                let better = |best, number: i64| {
+                    Some(if number.cmp(&best) == *wanted {
+                        number
+                    } else {
+                        best
+                    })
+                };
+                reduce(best, elements, better, |best, number| {
+                    best.is_none_or(|best| number.compare(best) == *wanted)
+                        .then_some(number)
+                })
+            }
+            Operation::Bitwise { join, bits } => reduce(
+                bits,
+                elements,
+                |bits, number| Some(join(bits, number)),
+                |bits, number| {
+                    let number = number.truncated()?;
+                    let bits = bits.and_then(Number::truncated);
+                    Some(Number::Integer(
+                        bits.map_or(number, |bits| join(bits, number)),
+                    ))
+                },
+            ),
             Operation::Match { value, count } => {
                 let wanted = Wanted::new(value);
                 let mut work = 0;
@@ -255,22 +278,30 @@ impl Visitor for Aggregation {
     }
 }
 
-/// Joins each number into the result, which stays if `join` returns None. Returns its work.
+/// Joins each number into the result, which stays if `join` returns None. Two integers go to `join_integers` first, so that they
+/// stay in registers. Returns its work.
 fn reduce(
     result: &mut Option<Number>,
     elements: Elements<'_>,
+    join_integers: impl Fn(i64, i64) -> Option<i64>,
     mut join: impl FnMut(Option<Number>, Number) -> Option<Number>,
 ) -> usize {
-    let (mut so_far, mut work) = (*result, 0);
+    let (mut integer, mut work) = (result.and_then(Number::integer), 0);
     elements.visit(|element| {
-        work += match (so_far, element) {
-            (Some(Number::Integer(_)), Element::Int(_)) => ELEMENT_WORK,
-            _ => PARSING_WORK,
-        };
-        so_far = Number::of(element)
-            .and_then(|number| join(so_far, number))
-            .or(so_far);
+        if let (Some(so_far), Element::Int(number)) = (integer, element)
+            && let Some(joined) = join_integers(so_far, number)
+        {
+            integer = Some(joined);
+            work += ELEMENT_WORK;
+            return;
+        }
+        std::hint::cold_path();
+        let so_far = integer.map(Number::Integer).or(*result);
+        let joined = Number::of(element).and_then(|number| join(so_far, number));
+        *result = joined.or(so_far);
+        integer = result.and_then(Number::integer);
+        work += PARSING_WORK;
     });
-    *result = so_far;
+    *result = integer.map(Number::Integer).or(*result);
     work
 }
