@@ -151,11 +151,15 @@ impl Machine {
             self.receipts.note_message(self.now.steady);
             Body::Publish(publication)
         };
+        let is_concerned = |node: &Node| !is_sharded || node.group == group;
+        // The header takes 2 KiB, however short the message is.
+        if !self.table.others().any(|(_, node)| is_concerned(node)) {
+            return;
+        }
         let header = self.header();
-        let message = Message { header, body };
         // On two links, later messages could overtake earlier ones.
-        self.broadcast(message, |node, link| {
-            matches!(link, LinkId::Opened(_)) && (!is_sharded || node.group == group)
+        self.broadcast(Message { header, body }, |node, link| {
+            matches!(link, LinkId::Opened(_)) && is_concerned(node)
         });
     }
 

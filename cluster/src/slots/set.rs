@@ -32,7 +32,11 @@ impl SlotSet {
 
     /// Appends the set to a message.
     pub fn write(&self, out: &mut Vec<u8>) {
-        out.extend(self.0.iter().flat_map(|word| word.to_le_bytes()));
+        let start = out.len();
+        out.resize(start + size_of_val(&self.0[..]), 0);
+        for (bytes, word) in out[start..].as_chunks_mut().0.iter_mut().zip(&self.0[..]) {
+            *bytes = word.to_le_bytes();
+        }
     }
 
     /// The slots from `first` to `last`, both included.
