@@ -27,7 +27,7 @@ def fill(servers: list[Server], name: str) -> None:
     count, text = DATA[name]
     for needed in data_in(text):
         fill(servers, needed)
-    its_batches, connections = filling(text, count), [Connection(server.port) for server in servers]
+    its_batches, connections = filling(text, count), [Connection(server) for server in servers]
     exchange({connection: its_batches for connection in connections})
     for server, connection in zip(servers, connections):
         server.filled[name] = connection.error
@@ -55,7 +55,7 @@ class Trial:
         self.waiters = self.connect(case.depth if case.waits else 0, "")
 
     def connect(self, count: int, hello: str) -> list[Connection]:
-        connections = [Connection(self.server.port) for _ in range(count)]
+        connections = [Connection(self.server) for _ in range(count)]
         for connection in connections:
             self.stack.enter_context(connection.socket)
         exchange({c: [first] for c, first in zip(connections, Template(hello).render(Numbers(0, count)))})
@@ -88,7 +88,7 @@ class Trial:
 
     def connect_for_each(self, repetitions: list[bytes]) -> None:
         for at in range(0, len(repetitions), 16):
-            work = {Connection(self.server.port): [it] for it in repetitions[at : at + 16]}
+            work = {Connection(self.server): [it] for it in repetitions[at : at + 16]}
             exchange(work)
             for connection in work:
                 connection.socket.close()

@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import functools
 import os
 import re
 import select
@@ -14,6 +15,8 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
+
+from interfaces import Tcp
 
 PATIENCE = 120  # seconds for any one step
 
@@ -40,10 +43,8 @@ class Connection:
     buffer = bytearray(1 << 18)
     room = memoryview(buffer)[KEPT:]
 
-    def __init__(self, port: int):
-        self.socket = socket.socket()
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.socket.connect(("127.0.0.1", port))
+    def __init__(self, server: "Server"):
+        self.socket = server.interface.connect(server.port, server.is_darter)
         self.tail, self.received, self.error = b"\r\n".rjust(self.KEPT), 0, None
 
     def read(self) -> bool:
@@ -98,10 +99,16 @@ def wait_until(condition: Callable[[], bool], pause: float = 0.02) -> None:
         time.sleep(pause)
 
 
+@functools.cache
+def is_darter(command: str) -> bool:
+    return b"darter" in subprocess.check_output([shlex.split(command)[0], "--version"]).lower()
+
+
 class Server:
     """A process with a new directory, which begins with links to `files`."""
 
     ports = collections.deque()
+    interface = Tcp()
     FLAGS = "--bind 127.0.0.1 --save '' --enable-debug-command yes --repl-diskless-sync-delay 0 --auto-aof-rewrite-percentage 0"
 
     def __init__(self, name: str, command: str, flags: str = "", files: dict[str, Path] | None = None):
@@ -110,11 +117,16 @@ class Server:
         for path, source in (files or {}).items():
             (self.dir / path).parent.mkdir(exist_ok=True)
             os.link(source, self.dir / path)
+        self.is_darter = is_darter(command)
+        flags += " " + self.interface.flags(self.port, self.dir, self.is_darter)
         words = shlex.split(f"{command} {self.FLAGS} {flags} --port {self.port}") + ["--dir", self.dir]
         with open(self.dir / "log", "w") as log:
             self.process = subprocess.Popen(words, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
         try:
             wait_until(self.is_ready, 0.005)
+            if self.interface.setup:
+                self.call(*self.interface.setup)
+                wait_until(lambda: b"cluster_state:ok" in self.call("CLUSTER", "INFO"))
         except BaseException:
             self.stop()
             raise
@@ -164,11 +176,8 @@ class Server:
     def info(self, section: str) -> dict[str, str]:
         return dict(line.split(":", 1) for line in self.call("INFO", section).decode().splitlines() if ":" in line)
 
-    def is_darter(self) -> bool:
-        return any(field.startswith("darter") for field in self.info("server"))
-
     def send(self, its_batches: list[bytes]) -> None:
-        connection = Connection(self.port)
+        connection = Connection(self)
         with connection.socket:
             exchange({connection: its_batches})
         check([connection])
