@@ -25,7 +25,9 @@ impl Machine {
                 || node.group == self.me().group && node.contact.received_at.is_none()
         };
         let replicas = self.table.others().filter(|(_, node)| may_follow(node));
-        let replicas = replicas.map(|(_, node)| {
+        let replicas = Vec::from_iter(replicas.map(|(_, node)| node));
+        let node_ids = Vec::from_iter(replicas.iter().map(|node| node.id.into()));
+        let replicas = replicas.iter().map(|node| {
             let presence = if !self.is_present(node) {
                 Presence::Down
             // A refusal at its former address says nothing about a replica that may have moved.
@@ -41,6 +43,7 @@ impl Machine {
         let has_candidate = own_replicas.any(|(_, node)| node.candidacy > self.me().config_epoch);
         Some(Census {
             replicas: replicas.collect(),
+            node_ids,
             lacks_candidate: !has_candidate && self.now.steady < self.served_until(),
             ..Census::default()
         })

@@ -13,6 +13,12 @@ pub struct NodeId(Id);
 /// Id of a group, which is a primary with its replicas. Redis calls it shard id. It has the form of a node's id.
 pub type GroupId = NodeId;
 
+impl From<NodeId> for Id {
+    fn from(id: NodeId) -> Id {
+        id.0
+    }
+}
+
 impl NodeId {
     /// Number of characters.
     pub const LEN: usize = 40;

@@ -33,10 +33,11 @@ mod tests;
 pub use census::{Census, Presence};
 pub use claims::{Claims, ReplicaAddress};
 
-use engine::ordered::OrderedSet;
+use engine::id::Id;
 use engine::time::SteadyMillis;
 
 use crate::version::DataVersion;
+use census::Met;
 use claims::MAX_REPLICAS;
 
 /// Time in milliseconds within which each running replica connects. Replicas try once a second.
@@ -92,6 +93,8 @@ pub struct Applicant {
     pub may_be_fetched: bool,
     /// False if it stops asking while this primary answers PING with an error.
     pub keeps_asking: bool,
+    /// Its ID in a cluster, if it has given one.
+    pub node_id: Option<Id>,
 }
 
 impl Applicant {
@@ -111,6 +114,7 @@ impl Applicant {
             may_be_promoted: true,
             may_be_fetched: false,
             keeps_asking,
+            node_id: None,
         }
     }
 }
@@ -170,8 +174,7 @@ pub struct Lifecycle {
     candidate_seen_at: SteadyMillis,
     /// The last complete census. Sentinels are no longer asked once this primary serves.
     known: Option<Census>,
-    /// The replicas that have asked for data.
-    met: OrderedSet<ReplicaAddress>,
+    met: Met,
     claims: Claims<Applicant>,
 }
 
@@ -187,7 +190,7 @@ impl Default for Lifecycle {
             yielded_at: None,
             candidate_seen_at: SteadyMillis(0),
             known: None,
-            met: OrderedSet::new(),
+            met: Met::new(),
             claims: Claims::default(),
         }
     }
@@ -329,7 +332,10 @@ impl Lifecycle {
             return matches!(self.phase, Phase::Primary | Phase::Replica);
         }
         let is_newer = applicant.version.is_newer_than(&self.version);
-        self.hear(replica, is_newer.then_some(applicant), now);
+        self.hear(replica.clone(), is_newer.then_some(applicant), now);
+        if let Some(node_id) = self.met.get_mut(&replica) {
+            *node_id = applicant.node_id;
+        }
         // Redis's Sentinels would prefer the offset of an empty copy to that of a replica which has loaded its own files.
         self.claims.is_empty() && (self.phase == Phase::Open || !self.version.is_blank())
     }
@@ -345,7 +351,7 @@ impl Lifecycle {
     /// Records a replica, and its `claim` to have newer data.
     fn hear(&mut self, replica: ReplicaAddress, claim: Option<Applicant>, now: SteadyMillis) {
         if self.met.len() < MAX_REPLICAS {
-            self.met.insert(replica.clone());
+            self.met.entry(replica.clone()).or_default();
         }
         let Some(claim) = claim.filter(|claim| claim.may_be_fetched || !self.is_promoted) else {
             self.claims.remove(&replica);
@@ -430,7 +436,7 @@ impl Lifecycle {
                 false => MAX_WAIT,
             }
         } else if !census.are_all_met(&self.met) || may_have_unknown || census.may_be_promoting {
-            // A replica with an unlisted address may be a new one, which has merely asked before the listed ones.
+            // A replica that is not recognized may be a new one, which has merely asked before the listed ones.
             REUNION
         } else {
             0
@@ -440,7 +446,7 @@ impl Lifecycle {
     fn keep_yielding(&mut self, now: SteadyMillis) -> Option<Action> {
         let waited = now.0 - self.yielded_at.unwrap_or(now).0;
         if self.claims.is_empty() {
-            (self.since, self.met) = (now, OrderedSet::new());
+            (self.since, self.met) = (now, Met::new());
             self.enter(Phase::Comparing);
             return None;
         }

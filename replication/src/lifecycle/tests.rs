@@ -15,6 +15,7 @@ fn darter(version: DataVersion) -> Applicant {
         may_be_promoted: true,
         may_be_fetched: true,
         keeps_asking: true,
+        node_id: None,
     }
 }
 
@@ -140,20 +141,50 @@ fn a_promoted_replica_fetches_at_once_and_waits_for_no_data_that_it_cannot_fetch
 }
 
 #[test]
-fn only_a_replica_with_an_unlisted_address_is_taken_for_the_one_that_is_awaited() {
-    for (port, service) in [(2, Service::Comparing), (3, Service::Serving)] {
-        let mut life = restarted(counted(1, 5), false);
-        ask(&mut life, port, darter(counted(1, 5)), 0);
-        tick(&mut life, census(2, 1, 1), MAX_WAIT - 1);
-        assert_eq!(life.service(), service);
+fn only_a_replica_that_may_be_the_awaited_one_is_taken_for_it() {
+    use Presence::{Running, Stopped};
+    let id = |digit: u8| Id::parse(&[digit; 40]);
+    // The host and node ID of the asker; the presence and node ID of the replica at 10.0.0.1.
+    for (host, node_id, presence, listed_id, ends_wait) in [
+        ("10.0.0.1", None, Running, None, true),
+        ("10.0.0.2", None, Running, None, false),
+        ("10.0.0.2", None, Stopped, None, true),
+        ("replica", None, Running, None, true),
+        ("10.0.0.2", id(b'a'), Running, id(b'a'), true),
+        ("10.0.0.1", id(b'b'), Running, id(b'a'), false),
+        ("10.0.0.2", id(b'b'), Stopped, id(b'a'), false),
+        ("10.0.0.2", None, Running, id(b'a'), true),
+    ] {
+        let mut life = restarted(DataVersion::default(), false);
+        let applicant = Applicant {
+            node_id,
+            ..darter(DataVersion::default())
+        };
+        life.admits((host.to_owned(), 1), applicant, SteadyMillis(0));
+        let census = Census {
+            replicas: vec![(("10.0.0.1".to_owned(), 1), presence)],
+            node_ids: Vec::from_iter(listed_id),
+            ..Census::default()
+        };
+        tick(&mut life, Some(census), MAX_WAIT - 1);
+        let serves = life.service() == Service::Serving;
+        assert_eq!(serves, ends_wait, "{host} {node_id:?} {presence:?}");
     }
+}
+
+#[test]
+fn a_listed_replica_is_not_taken_for_another_one() {
+    let mut life = restarted(DataVersion::default(), false);
+    ask(&mut life, 2, darter(DataVersion::default()), 0);
+    tick(&mut life, census(2, 1, 0), MAX_WAIT - 1);
+    assert_eq!(life.service(), Service::Comparing);
 }
 
 #[test]
 fn a_new_replica_does_not_end_the_wait_before_the_listed_one_can_ask() {
     let mut life = restarted(DataVersion::default(), false);
     ask(&mut life, 2, darter(DataVersion::default()), 0);
-    tick(&mut life, census(1, 1, 1), REUNION - 1);
+    tick(&mut life, census(1, 1, 0), REUNION - 1);
     assert_eq!(life.service(), Service::Comparing);
     ask(&mut life, 1, darter(counted(1, 5)), REUNION - 1);
     tick(&mut life, census(1, 1, 1), REUNION - 1);

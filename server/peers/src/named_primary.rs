@@ -281,6 +281,7 @@ fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
         primary,
         census: Census {
             replicas: replicas.iter().filter_map(listed).collect(),
+            node_ids: Vec::new(),
             is_pending: false,
             may_be_promoting: is_failing(&described),
             lacks_candidate: replicas

@@ -14,6 +14,7 @@ use crate::log::shipping::complete_log;
 use crate::sessions::Hold;
 use config::topic::replication::Primary;
 use engine::command::error::CommandError;
+use engine::id::Id;
 use engine::order::ShardId;
 use engine::shard::context::Caller;
 use engine::time::SteadyMillis;
@@ -201,6 +202,7 @@ pub(super) fn admit(
         may_be_promoted: replica.offer.is_none_or(|offer| offer.may_be_promoted),
         may_be_fetched: replica.offer.is_some() && !is_member,
         keeps_asking: is_in_cluster || replica.product == Product::Darter,
+        node_id: (replica.node_id.as_ref()).and_then(|id| Id::parse(id.as_bytes())),
     };
     // No failover could promote a backup, or a server outside of the cluster.
     let has_no_replicas = replication
