@@ -4,7 +4,8 @@
 //! - one is removed only if more than half of all known Sentinels, dead ones included, consider it down;
 //! - the next one is removed only when less than half still list any Sentinel that this one does not.
 //!
-//! A server that ever was a primary is kept, because it must get its new role when it returns.
+//! A server that ever was a primary is kept, because it must get its new role when it returns. A replica is kept until another one could
+//! take over, because a forgotten replica that returns after the primary has died is never found again.
 
 use data::ordered::{OrderedMap, OrderedSet};
 use data::resp::value::Value;
@@ -65,6 +66,10 @@ impl Group {
     }
 
     fn forget_replica(&mut self, cx: &mut Context) {
+        let could_take_over = |server: &Server| !server.down.is_down && server.priority != 0;
+        if !self.replicas.iter().any(could_take_over) {
+            return;
+        }
         let is_listed = |server: &Server| {
             let listed = self.primary.listed.iter();
             let mut listed = listed.filter_map(|(host, port)| Address::new(host, *port));

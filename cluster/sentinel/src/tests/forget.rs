@@ -15,9 +15,11 @@ fn a_dead_replica_is_removed_but_no_former_primary() {
     world.run(5000);
     assert_eq!(world.primary(), 2);
     world.kill(3);
+    world.fakes.insert(4, Fake::server(Some(2)));
     world.run(55_000);
-    assert_eq!(world.field("SENTINEL MASTER m", "num-slaves"), "2");
+    assert_eq!(world.field("SENTINEL MASTER m", "num-slaves"), "3");
     world.run(10_000);
+    assert_eq!(world.field("SENTINEL MASTER m", "num-slaves"), "2");
     assert_eq!(world.field("SENTINEL REPLICAS m", "name"), "127.0.0.1:1");
     assert!(
         world
@@ -31,6 +33,21 @@ fn a_dead_replica_is_removed_but_no_former_primary() {
     world.fake(2).follows = None;
     world.run(100_000);
     assert_eq!(world.field("SENTINEL REPLICAS m", "name"), "127.0.0.1:1");
+}
+
+#[test]
+fn a_dead_replica_is_kept_until_another_one_could_take_over() {
+    let mut world = World::with_sentinels(&OPTIONS);
+    world.fake(2).priority = 0;
+    world.kill(3);
+    world.run(100_000);
+    assert_eq!(world.field("SENTINEL MASTER m", "num-slaves"), "2");
+    world.fake(2).priority = 100;
+    world.run(15_000);
+    assert_eq!(world.field("SENTINEL MASTER m", "num-slaves"), "1");
+    world.kill(2);
+    world.run(100_000);
+    assert_eq!(world.field("SENTINEL MASTER m", "num-slaves"), "1");
 }
 
 #[test]
