@@ -86,7 +86,7 @@ impl World {
             may_be_promoted: !self.servers[replica].settings.replica_no_failover,
             may_be_fetched: true,
             keeps_asking: true,
-            node_id: None,
+            node_id: self.servers[replica].id().map(Into::into),
         };
         let (it, address) = (&mut self.servers[server], (String::new(), replica as u16));
         if it.data.has_own_term() {
