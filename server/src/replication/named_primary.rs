@@ -36,13 +36,20 @@ fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
             .clone()
             .filter(|_| !is_fetching);
         let is_overruled = replication.guard.lock().is_ordered;
-        if let Some(answer) = answer.filter(|_| !is_overruled) {
-            take_answer(&mut core.context, &mut inquiry, answer);
+        match answer {
+            Some(answer) if is_overruled => {
+                replication.life.lock().census = Some(answer.named.census);
+            }
+            Some(answer) => take_answer(&mut core.context, &mut inquiry, answer),
+            None => {}
         }
         let replication = &core.context.process.replication;
-        let is_undecided = replication.life.service() != Service::Serving
-            || replication.following.is_replica() && inquiry.is_primary_failing();
-        if !is_overruled && (inquiry.is_early() || is_undecided) {
+        let is_replica = replication.following.is_replica();
+        // Whoever has set the role, a comparison needs the census. A replica without a link since its start compares when it is promoted.
+        let needs_census = replication.life.service() != Service::Serving
+            || is_replica && !replication.life.lock().cycle().is_confirmed();
+        let may_be_named = inquiry.is_early() || is_replica && inquiry.is_primary_failing();
+        if needs_census || may_be_named && !is_overruled {
             ask_again(&mut core.context, inquiry);
         } else {
             record_answer(&core.context, None);

@@ -2,6 +2,7 @@
 //!
 //! The first answer may be missing or old: a Sentinel may start slowly, and one that was set up anew names the first primary of the
 //! group until it hears of later ones. So the server keeps asking for a while, until a client or a Sentinel sets its role.
+//! It asks for longer if it needs the list of the replicas, to compare its data with theirs.
 
 use super::{Inquiry, Named, PAUSE, ask_all, is_named, names_another};
 use crate::login::{Login, Peer, shown};

@@ -10,7 +10,7 @@ use super::PROGRAM;
 const SEEDS: u64 = 200;
 
 /// Seeds beyond [`SEEDS`] that reach rare states.
-const RARE: [u64; 24] = [
+const RARE: [u64; 25] = [
     242,    // A FAILOVER to a replica with priority 0.
     1678,   // A promotion while a replica with newer data is starting.
     1858,   // A primary and its successor that follow each other.
@@ -35,6 +35,7 @@ const RARE: [u64; 24] = [
     400185, // A forgotten replica that reaches a restarted primary before the replica with the data.
     400454, // A power cut after a full sync, with no save since.
     404287, // An only replica that is down for longer than `forget-after`, and returns after the primary is lost.
+    405342, // A replica without a link that is promoted while its primary is loading.
 ];
 
 fn assert_no_violation(reports: impl IntoIterator<Item = (u64, Report)>) {
