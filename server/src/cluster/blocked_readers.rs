@@ -15,6 +15,7 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
+use engine::command::traits::Traits;
 use runtime::net::ConnId;
 
 impl CoreCluster {
@@ -57,7 +58,8 @@ pub(super) fn refusal_across_slots(
 }
 
 /// Routes the waits of `plain-port` again whose key is in an open slot and `may_have_left`, as the
-/// writes to a missing key go to the target. A wait for several keys stays: the target would refuse it.
+/// writes to a missing key go to the target. The target refuses a wait for several keys until it has them all, so a wait for elements
+/// stays, and finds them later. A read of streams must not time out here, as its next `$` would skip the entries of that time.
 pub(crate) fn reroute_waits(
     core: &mut ServerCore,
     only: Option<ConnId>,
@@ -77,6 +79,7 @@ pub(crate) fn reroute_waits(
             keys += 1;
             is_affected |= view.migrating.contains_key(&Slot::of(key)) && may_have_left(key);
         });
-        (is_affected && keys == 1).then(|| CommandError::new("the slot is being moved"))
+        let may_leave = keys == 1 || table().row(command).has(Traits::BLOCK_OPTION);
+        (is_affected && may_leave).then(|| CommandError::new("the slot is being moved"))
     });
 }
