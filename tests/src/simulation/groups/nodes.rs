@@ -64,6 +64,12 @@ impl Node {
             .any(|name| name.ends_with("dump.rdb") || name.ends_with("appendonly.aof.manifest"))
     }
 
+    /// True if the disk has the increment of a new AOF whose first base file was never finished.
+    pub(super) fn has_unfinished_aof(&self) -> bool {
+        let mut names = self.disk.names().into_iter();
+        names.any(|name| name.ends_with("temp-appendonly.aof.incr"))
+    }
+
     /// Makes the copy with which [`Volume::Old`] returns.
     pub(super) fn copy_disk(&mut self) {
         self.old_disk = self.disk.after_kill();

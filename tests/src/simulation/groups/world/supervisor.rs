@@ -143,6 +143,9 @@ impl World {
         } = self.absences.remove(&node).expect("it is absent");
         let is_clean = former.state() == ProcessState::Exited(0);
         let server = self.shared.plan.servers.get(node);
+        // A replica that has loaded a snapshot from the socket has no file of that data until its AOF is rewritten.
+        let lacks_base = (self.shared.plan.sync_setting).starts_with("repl-diskless-load")
+            && self.nodes[node].has_unfinished_aof();
         let forgotten = match server.map(|server| server.persistence) {
             // A Sentinel has no data.
             None => PossibleLoss::Nothing,
@@ -150,6 +153,7 @@ impl World {
                 PossibleLoss::Anything
             }
             Some(Persistence::Snapshots) if is_clean => PossibleLoss::Nothing,
+            Some(Persistence::Aof(_)) if lacks_base && !is_clean => PossibleLoss::Anything,
             Some(Persistence::Aof(sync)) if way != Stop::PowerCut || sync == "always" => {
                 PossibleLoss::Nothing
             }
