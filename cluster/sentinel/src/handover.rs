@@ -234,7 +234,10 @@ impl Group {
                 && !one.down.is_down
                 && !self.is_alias(one)
         };
-        if self.primary.is_outdated || self.replicas.iter().any(is_rival) {
+        if self.primary.is_outdated
+            || self.replicas.iter().any(is_rival)
+            || self.is_outrun(replica, cx)
+        {
             return self.keep_primary(
                 "another server may have newer data than the selected one",
                 cx,
@@ -257,6 +260,14 @@ impl Group {
             },
             cx,
         )
+    }
+
+    /// True if the primary has died since this replica was selected, and a failover would now choose one with newer data.
+    fn is_outrun(&self, selected: ServerId, cx: &Context) -> bool {
+        let best = self.best_replica(Purpose::Forced, cx).ok();
+        let pair = best.and_then(|best| self.replica(best).zip(self.replica(selected)));
+        self.primary.down.is_down
+            && pair.is_some_and(|(best, selected)| best.compare(selected) == Comparison::Newer)
     }
 
     /// Gives the primary its role back if it has stepped down for a replica that does not take over. FAILOVER has no time limit

@@ -616,6 +616,16 @@ fn a_planned_switch_outlasts_a_lost_connection() {
 }
 
 #[test]
+fn the_newest_replica_takes_over_if_the_primary_dies_in_a_planned_switch() {
+    let mut world = handing_over();
+    agree(&mut world);
+    world.fake(3).offset = 7;
+    world.kill(PRIMARY);
+    world.run(7000);
+    assert_eq!(world.primary(), 3);
+}
+
+#[test]
 fn a_primary_whose_successor_dies_keeps_its_role() {
     let mut world = handing_over();
     world.fake(PRIMARY).follows = Some(2);
