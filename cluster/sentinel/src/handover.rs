@@ -262,11 +262,12 @@ impl Group {
         )
     }
 
-    /// True if the primary has died since this replica was selected, and a failover would now choose one with newer data.
+    /// True if a failover would now choose a replica with newer data than the selected one. While the primary takes writes, the reports
+    /// of its replicas are of different times, and can't be compared.
     fn is_outrun(&self, selected: ServerId, cx: &Context) -> bool {
         let best = self.best_replica(Purpose::Forced, cx).ok();
         let pair = best.and_then(|best| self.replica(best).zip(self.replica(selected)));
-        self.primary.down.is_down
+        (self.primary.down.is_down || self.primary.role != Role::Primary)
             && pair.is_some_and(|(best, selected)| best.compare(selected) == Comparison::Newer)
     }
 

@@ -10,7 +10,7 @@ use super::PROGRAM;
 const SEEDS: u64 = 200;
 
 /// Seeds beyond [`SEEDS`] that reach rare states.
-const RARE: [u64; 28] = [
+const RARE: [u64; 29] = [
     242,    // A FAILOVER to a replica with priority 0.
     1678,   // A promotion while a replica with newer data is starting.
     1858,   // A primary and its successor that follow each other.
@@ -39,6 +39,7 @@ const RARE: [u64; 28] = [
     407504, // A kill of a replica between a diskless load and the end of its rewrite.
     407828, // An XREAD on two streams that waits while MIGRATE moves them, slowly.
     409193, // A primary that dies in a planned switch, while a replica with newer data returns.
+    410552, // A planned switch while the primary fetches the newer data of another replica.
 ];
 
 fn assert_no_violation(reports: impl IntoIterator<Item = (u64, Report)>) {
