@@ -351,10 +351,12 @@ fn a_pipeline_that_suddenly_adds_much_waits_for_eviction_or_the_tier() {
     for more in [&[][..], &["--tier-dir", "."]] {
         let options = [&["--serving-cores", "4"], more].concat();
         let (_server, mut client) = cache(4, "allkeys-lru", &options);
-        for offset in [1, 1 << 20] {
+        // The pause makes the keys that still wait under their locks older than the large ones, which eviction needs.
+        for (offset, pause) in [(1, 1100), (1 << 20, 0)] {
             (0..300).for_each(|key| _ = client.queue(&format!("SETRANGE {key} {offset} x")));
             let replies = client.flush().expect("the server answers");
             assert!(replies.iter().all(|reply| reply.number().is_some()));
+            std::thread::sleep(Duration::from_millis(pause));
         }
         let peak = count(&mut client, "memory", "used_memory_peak");
         assert!(peak < LIMIT + (32 << 20), "{more:?}: {} MiB", peak >> 20);

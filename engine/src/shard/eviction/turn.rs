@@ -106,7 +106,7 @@ impl Shard {
         let mut keys = sampler.uniform(&drawn);
         let is_empty = keys.is_empty();
         let (extra, offer) = sampler.extra(&drawn, &keys, may_go);
-        let ranked = rank(&mut sampler, &keys, offer, &mut evidence);
+        let ranked = rank(&mut sampler, &keys, offer, &mut evidence, may_go);
         let cutoff = ranked
             .as_ref()
             .map_or(self.eviction.cutoff, |ranked| ranked.cutoff);
@@ -146,11 +146,13 @@ fn rank(
     sample: &[Scored<'_>],
     offer: Offer,
     evidence: &mut Evidence,
+    may_go: &dyn Fn(Key<'_>) -> bool,
 ) -> Option<Ranked> {
     let Shard {
         eviction,
         limits,
         owned_slots,
+        seed,
         ..
     } = sampler.shard;
     let is_learning = limits.eviction == Policy::Adaptive;
@@ -162,10 +164,12 @@ fn rank(
     let mut ranking = eviction.ledger.ranking.try_lock().ok()?;
     let distance = sampler.size as u64 / RANKED;
     let first = sampler.random.below(distance) as usize;
+    // The scores of locked keys could keep the cutoff below all keys that may go.
     let scores = sample
         .iter()
         .skip(first)
         .step_by(distance as usize)
+        .filter(|key| may_go(Key::new(key.entry.key(), *seed)))
         .map(|key| key.score);
     let among = limits.eviction.among();
     let own = eviction.published.candidates[among as usize];
