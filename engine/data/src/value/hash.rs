@@ -13,6 +13,7 @@ mod candidates;
 mod expiries;
 mod field;
 mod field_table;
+mod leaves;
 mod many;
 #[cfg(test)]
 mod model;

@@ -1,15 +1,11 @@
 //! The expiry times of a large hash's fields in ascending order, each with the hash of its name.
 
-use crate::table::size_class::{size_class, tree_bytes};
+use super::leaves::{FULL, Leaves, insert_sorted};
+use crate::table::size_class::size_class;
 use crate::time::UnixMillis;
-use std::collections::BTreeSet;
-use std::ops::Bound::{Excluded, Included};
 use std::sync::{Mutex, PoisonError};
 
 pub(super) type Expiry = (UnixMillis, u64);
-
-/// Maximum length of the sorted vector.
-const MAX_FEW: usize = if cfg!(test) { 8 } else { 64 };
 
 /// A set of expiries.
 #[derive(Clone)]
@@ -21,7 +17,7 @@ pub(super) enum Expiries {
 
 /// Many expiries. Each is counted once when it becomes due, and not by every read.
 pub(super) struct Tree {
-    all: BTreeSet<Expiry>,
+    all: Leaves,
     /// Reads update it. A `Cell` would keep threads from sharing values.
     counted: Mutex<Counted>,
 }
@@ -33,9 +29,9 @@ struct Counted {
 }
 
 impl Tree {
-    fn new(all: BTreeSet<Expiry>) -> Tree {
+    fn new(all: Leaves) -> Tree {
         let until = UnixMillis(i64::MIN);
-        let count = all.range(..=(until, u64::MAX)).count();
+        let count = all.iter().take_while(|(at, _)| *at <= until).count();
         Tree {
             all,
             counted: Mutex::new(Counted { until, count }),
@@ -55,19 +51,15 @@ impl Tree {
 
     fn count_until(&self, now: UnixMillis) -> usize {
         // On a replica nothing is due for the primary's commands. They must not reset the count.
-        if self.all.first().is_none_or(|(at, _)| *at > now) {
+        if self.all.first().is_none_or(|(at, _)| at > now) {
             return 0;
         }
-        let between = |from: UnixMillis, to: UnixMillis| {
-            let bounds = (Excluded((from, u64::MAX)), Included((to, u64::MAX)));
-            self.all.range::<Expiry, _>(bounds).count()
-        };
         let mut counted = self.counted.lock().unwrap_or_else(PoisonError::into_inner);
         let until = std::mem::replace(&mut counted.until, now);
         if now < until {
-            counted.count -= between(now, until);
+            counted.count -= self.all.count_between(now, until);
         } else {
-            counted.count += between(until, now);
+            counted.count += self.all.count_between(until, now);
         }
         counted.count
     }
@@ -93,25 +85,18 @@ impl Expiries {
                     tree.note(expiry, 1);
                 }
             }
-            Expiries::Few(few) if few.len() == MAX_FEW => {
+            Expiries::Few(few) if few.len() == FULL => {
                 let all = few.iter().copied().chain([expiry]).collect();
                 *self = Expiries::Many(Box::new(Tree::new(all)));
             }
-            Expiries::Few(few) => {
-                if let Err(index) = few.binary_search(&expiry) {
-                    let capacity =
-                        size_class((few.len() + 1) * size_of::<Expiry>()) / size_of::<Expiry>();
-                    few.reserve_exact(capacity - few.len());
-                    few.insert(index, expiry);
-                }
-            }
+            Expiries::Few(few) => _ = insert_sorted(few, expiry),
         }
     }
 
     pub(super) fn remove(&mut self, expiry: Expiry) {
         match self {
             Expiries::Many(tree) => {
-                if tree.all.remove(&expiry) {
+                if tree.all.remove(expiry) {
                     tree.note(expiry, -1);
                 }
             }
@@ -125,20 +110,14 @@ impl Expiries {
 
     pub(super) fn first(&self) -> Option<Expiry> {
         match self {
-            Expiries::Many(tree) => tree.all.first().copied(),
+            Expiries::Many(tree) => tree.all.first(),
             Expiries::Few(few) => few.first().copied(),
         }
     }
 
     pub(super) fn remove_first(&mut self) {
-        match self {
-            Expiries::Many(tree) => {
-                if let Some(first) = tree.all.pop_first() {
-                    tree.note(first, -1);
-                }
-            }
-            Expiries::Few(few) if few.is_empty() => {}
-            Expiries::Few(few) => _ = few.remove(0),
+        if let Some(first) = self.first() {
+            self.remove(first);
         }
     }
 
@@ -149,8 +128,8 @@ impl Expiries {
             Expiries::Many(tree) => (&[][..], Some(&tree.all)),
         };
         few.iter()
-            .chain(tree.into_iter().flatten())
             .copied()
+            .chain(tree.into_iter().flat_map(Leaves::iter))
             .take_while(move |(at, _)| *at <= now)
     }
 
@@ -165,9 +144,7 @@ impl Expiries {
     /// Heap memory in bytes.
     pub(super) fn allocated(&self) -> usize {
         match self {
-            Expiries::Many(tree) => {
-                size_class(size_of::<Tree>()) + tree_bytes::<Expiry>(tree.all.len())
-            }
+            Expiries::Many(tree) => size_class(size_of::<Tree>()) + tree.all.allocated(),
             Expiries::Few(few) => size_class(few.capacity() * size_of::<Expiry>()),
         }
     }
