@@ -75,7 +75,9 @@ fn an_aof_that_all_could_read_is_closed_before_it_gets_new_data() {
     let start = || {
         let options = ["--dir", &directory, "--appendonly", "yes"];
         let server = Server::by(named("darter"), 1, &options);
-        assert!(ask(&mut connect(server.address()), "SET a 1").is_ok());
+        let client = &mut connect(server.address());
+        until("the load", || count(client, "persistence", "loading") == 0);
+        assert!(ask(client, "SET a 1").is_ok());
         server
     };
     drop(start());
