@@ -468,21 +468,28 @@ fn a_replica_gets_no_snapshot_of_a_replaced_history() {
 
 #[test]
 #[ignore = "starts processes"]
-fn a_failover_does_not_hold_the_connection_of_a_sentinel() {
-    let (primary, mut at_primary) = start(false, 2);
-    let (replica, mut at_replica) = start(false, 2);
-    follow(&mut at_replica, primary.address());
-    replica.freeze();
-    ask(&mut at_primary, "SET a 1");
-    assert!(ask(&mut at_primary, "FAILOVER").is_ok());
-    assert_eq!(
-        ask(&mut at_primary, "PUBLISH __sentinel__:hello text"),
-        Reply::Integer(0)
-    );
-    assert_eq!(
-        info(&mut at_primary, "replication", "master_failover_state"),
-        "waiting-for-sync"
-    );
+fn a_pause_of_writes_does_not_hold_the_connection_of_a_sentinel() {
+    for command in ["FAILOVER", "SHUTDOWN", "CLIENT PAUSE 600000 WRITE"] {
+        let (primary, mut at_primary) = start(false, 2);
+        let (replica, mut at_replica) = start(false, 2);
+        follow(&mut at_replica, primary.address());
+        replica.freeze();
+        ask(&mut at_primary, "SET a 1");
+        let mut pauser = connect(primary.address());
+        pauser.queue(command).send().expect("the command is sent");
+        if command == "SHUTDOWN" {
+            until("the shutdown waits for the replica", || {
+                count(&mut at_primary, "server", "shutdown_in_milliseconds") > 0
+            });
+        } else {
+            assert!(pauser.read().is_ok_and(|reply| reply.is_ok()), "{command}");
+        }
+        let reply = ask(&mut at_primary, "PUBLISH __sentinel__:hello text");
+        assert_eq!(reply, Reply::Integer(0), "{command}");
+        let is_held = at_primary.queue("SET a 2").send().is_ok()
+            && at_primary.is_silent_for(Duration::from_millis(100));
+        assert!(is_held, "{command}");
+    }
 }
 
 #[test]

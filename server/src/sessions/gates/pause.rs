@@ -3,7 +3,7 @@
 use super::flags::WRITES;
 use super::{Candidate, Gate, Stop, When};
 use crate::sessions::Hold;
-use crate::sessions::pause::{Paused, Reason};
+use crate::sessions::pause::Paused;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::order::pipeline::runs_on_shards;
@@ -27,7 +27,8 @@ fn is_hello(candidate: &Candidate<'_>) -> bool {
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let core = &candidate.core;
-    let is_held = match core.sessions.pause.what(core.context.steady) {
+    let paused = core.sessions.pause.what(core.context.steady);
+    let is_held = match paused {
         None => false,
         // Without its acknowledgements a replica would time out, and WAIT would not end.
         Some(Paused::All) => !candidate.connection.is_replica(),
@@ -35,13 +36,9 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         Some(Paused::Writes) => candidate.has_any(WRITES),
     };
     if is_held {
-        // The Sentinel's PINGs would wait behind it, so that this server would seem down. Hellos also take other ways.
-        if core
-            .sessions
-            .pause
-            .is_for(Reason::Failover, core.context.steady)
-            && is_hello(candidate)
-        {
+        // The Sentinel's PINGs would wait behind its hello message. This server would seem down, and be replaced by the replica that it
+        // waits for. Hello messages also take other ways.
+        if paused == Some(Paused::Writes) && is_hello(candidate) {
             return Err(Stop::Answered(b":0\r\n"));
         }
         return Err(Stop::Hold(Hold::Pause));
