@@ -297,6 +297,14 @@ pub(crate) struct History {
 }
 
 impl History {
+    /// The last time at which a restarted server was seen to load its data.
+    pub(crate) fn end_of_loading(&self, restart: &Disturbance) -> Time {
+        let observations = self.observations.get(restart.node).into_iter().flatten();
+        let later = observations.filter(|seen| seen.time >= restart.until);
+        let last = later.take_while(|seen| seen.is_loading).last();
+        last.map_or(restart.until, |seen| seen.time)
+    }
+
     /// The commands of the workers, and the removals of each job by the first flush that may have found it and by the first that has.
     pub(crate) fn attempts(&self) -> Vec<Write> {
         let additions = self

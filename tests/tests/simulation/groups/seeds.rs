@@ -10,7 +10,7 @@ use super::PROGRAM;
 const SEEDS: u64 = 200;
 
 /// Seeds beyond [`SEEDS`] that reach rare states.
-const RARE: [u64; 29] = [
+const RARE: [u64; 31] = [
     242,    // A FAILOVER to a replica with priority 0.
     1678,   // A promotion while a replica with newer data is starting.
     1858,   // A primary and its successor that follow each other.
@@ -38,7 +38,9 @@ const RARE: [u64; 29] = [
     405342, // A replica without a link that is promoted while its primary is loading.
     407504, // A kill of a replica between a diskless load and the end of its rewrite.
     407828, // An XREAD on two streams that waits while MIGRATE moves them, slowly.
+    409179, // A member that can't delete the mark of its clean shutdown, while another one is gone for good.
     409193, // A primary that dies in a planned switch, while a replica with newer data returns.
+    409720, // A primary that waits for its replica at a shutdown for longer than `down-after`.
     410552, // A planned switch while the primary fetches the newer data of another replica.
 ];
 

@@ -228,8 +228,15 @@ impl FormerMember {
     /// load it does neither, so a start that is interrupted keeps the vote.
     fn use_up_stop(&mut self, storage: &Storage) {
         let path = self.path.with_extension("stopped");
-        self.stopped
-            .take_if(|_| remove(&*storage.disk, &path).is_err());
+        if self.stopped.is_some()
+            && let Err(error) = remove(&*storage.disk, &path)
+        {
+            let path = path.display();
+            tracing::warn!(
+                file = %path, "Can't delete {path}: {error}. The group will take the last shutdown for a crash"
+            );
+            self.stopped = None;
+        }
     }
 
     /// True if `note` describes data that this member has stored, and not a backup of another group.

@@ -228,25 +228,13 @@ impl<'a> WriteTrace<'a> {
         let since = self.write.sent.saturating_sub(AFTERMATH)..=end;
         let all = &self.history.disturbances;
         let is_alone = |one: &Disturbance| {
-            let times = one.from..=self.end_of_loading(one);
+            // A server that still loads its data can't copy its primary.
+            let times = one.from..=self.history.end_of_loading(one);
             all.iter()
                 .all(|other| other.node == one.node || !other.touches(&times))
         };
         let mut recent = all.iter().filter(|one| one.touches(&since));
         recent.all(|one| one.trouble == Trouble::CleanRestart && is_alone(one))
-    }
-
-    /// The end of a restart: a server that still loads its data can't copy its primary.
-    fn end_of_loading(&self, restart: &Disturbance) -> Time {
-        let observations = self
-            .history
-            .observations
-            .get(restart.node)
-            .into_iter()
-            .flatten();
-        let later = observations.filter(|seen| seen.time >= restart.until);
-        let last = later.take_while(|seen| seen.is_loading).last();
-        last.map_or(restart.until, |seen| seen.time)
     }
 
     /// True if a server's files may lack the write, which it has shown in `with_write`, after the restarts up to a later life.

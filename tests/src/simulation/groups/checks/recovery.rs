@@ -82,7 +82,7 @@ pub(crate) fn common_jobs(
 /// True if the run has ended in a state for which the manual asks for an operator.
 pub(crate) fn needs_person(plan: &Plan, history: &History) -> bool {
     let is_outage =
-        |one: &&Disturbance| one.trouble == Trouble::Outage && one.node < plan.servers.len();
+        |one: &&Disturbance| one.node < plan.servers.len() && counts_as_kill(history, one);
     let outages = Vec::from_iter(history.disturbances.iter().filter(is_outage));
     let shard_of = |server: usize| shard_at(plan, history, server, Time::MAX);
     // Each shard begins with the queue of its number. It keeps other slots when that queue moves, and the cluster needs them all.
@@ -130,6 +130,20 @@ pub(crate) fn needs_person(plan: &Plan, history: &History) -> bool {
         };
         !left.iter().any(can_lead) || plan.confirms_writes && lacks_members
     })
+}
+
+/// True for an outage, and for a clean restart after which the server could not delete the mark of its clean shutdown.
+fn counts_as_kill(history: &History, one: &Disturbance) -> bool {
+    let has_full_disk_after_load = || {
+        let loaded = history.end_of_loading(one);
+        history.disturbances.iter().any(|other| {
+            other.node == one.node
+                && other.trouble == Trouble::FullDisk
+                && other.touches(&(loaded..=loaded))
+        })
+    };
+    one.trouble == Trouble::Outage
+        || one.trouble == Trouble::CleanRestart && has_full_disk_after_load()
 }
 
 /// The number of a server's shard just before `time`: that of the server that it has last followed.
