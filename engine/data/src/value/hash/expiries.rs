@@ -1,7 +1,8 @@
 //! The expiry times of a large hash's fields in ascending order, each with the hash of its name.
 
 use super::leaves::{FULL, Leaves, insert_sorted};
-use crate::table::size_class::size_class;
+use crate::defrag::Mover;
+use crate::table::size_class::{buffer_bytes, size_class};
 use crate::time::UnixMillis;
 use std::sync::{Mutex, PoisonError};
 
@@ -141,11 +142,21 @@ impl Expiries {
         }
     }
 
+    /// Takes a step of defragmentation beside one in the table of fields. A bucket has fewer fields than a leaf has expiries, so the
+    /// table's steps suffice for all leaves.
+    pub(super) fn defrag(&mut self, is_first: bool, mover: &mut Mover<'_>) {
+        match self {
+            Expiries::Many(tree) => tree.all.defrag_leaf(is_first, mover),
+            Expiries::Few(few) if is_first => mover.vec(few),
+            Expiries::Few(_) => {}
+        }
+    }
+
     /// Heap memory in bytes.
     pub(super) fn allocated(&self) -> usize {
         match self {
             Expiries::Many(tree) => size_class(size_of::<Tree>()) + tree.all.allocated(),
-            Expiries::Few(few) => size_class(few.capacity() * size_of::<Expiry>()),
+            Expiries::Few(few) => buffer_bytes(few),
         }
     }
 }

@@ -256,11 +256,11 @@ impl FieldTable {
 
     /// Takes a step of defragmentation; see [`crate::defrag`].
     pub(super) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
-        if let Some(times) = self.times.as_mut().filter(|_| cursor == 0) {
-            mover.boxed(times);
-            if let Expiries::Few(few) = &mut times.due {
-                mover.vec(few);
+        if let Some(times) = &mut self.times {
+            if cursor == 0 {
+                mover.boxed(times);
             }
+            times.due.defrag(cursor == 0, mover);
         }
         self.fields.defrag(cursor, mover, &mut |_| true)
     }
