@@ -131,8 +131,6 @@ pub struct NamesReader {
     by_fingerprint: HashMap<u64, usize, RandomState>,
     /// The same for the numbers of each source.
     by_source: HashMap<u64, Vec<usize>, RandomState>,
-    /// Number of the fields so far.
-    fields: u64,
     /// The lists of the keys that follow.
     upcoming: VecDeque<Option<usize>>,
 }
@@ -141,10 +139,27 @@ pub struct NamesReader {
 struct ReadList {
     /// The names so far with their indices. None once the list has all.
     partial: Option<BTreeMap<Box<[u8]>, u64>>,
-    /// The number of the field that has last added a name.
-    grown_in: u64,
-    /// The names so far as hashes share them, if any does yet.
+    /// The names as hashes share them. A hash stores the names that were added later by itself.
     shared: Option<SharedNames>,
+    /// Number of the names that were added later.
+    unshared: u64,
+    /// The most names that one hash has added. It stands for the number of names in each hash.
+    width: u64,
+    /// The sum of `width` times `unshared` over the hashes since `shared` was made.
+    missed: u64,
+}
+
+impl ReadList {
+    /// Counts a hash. True if the hashes since the last state have probably stored more names than a new state has. Each state lives as
+    /// long as one of its hashes, so a state for each added name could take more memory than the hashes.
+    fn is_new_state_due(&mut self) -> bool {
+        let Some(names) = &self.partial else {
+            return false;
+        };
+        self.missed += self.width * self.unshared;
+        // A name of a hash is unshared with the probability `unshared / names`.
+        self.missed > (names.len() as u64).pow(2)
+    }
 }
 
 impl NamesReader {
@@ -156,7 +171,6 @@ impl NamesReader {
             lists: Vec::new(),
             by_fingerprint: HashMap::default(),
             by_source: HashMap::default(),
-            fields: 0,
             upcoming: VecDeque::new(),
         }
     }
@@ -165,7 +179,6 @@ impl NamesReader {
     #[must_use]
     pub fn take(&mut self, field: &[u8]) -> Option<()> {
         let mut reader = Reader::new(field);
-        self.fields += 1;
         self.upcoming.clear();
         let source = reader.number().ok()?;
         for _ in 0..reader.number().ok()? {
@@ -198,7 +211,9 @@ impl NamesReader {
             self.lists.len() - 1
         });
         let list = &mut self.lists[at];
-        for _ in 0..reader.number().ok()? {
+        let count = reader.number().ok()?;
+        list.width = list.width.max(count.min(size));
+        for _ in 0..count {
             let (index, len) = (reader.number().ok()?, reader.number().ok()?);
             let name = reader.bytes(len.try_into().ok()?).ok()?;
             if let Some(names) = list
@@ -207,7 +222,7 @@ impl NamesReader {
                 .filter(|names| !names.contains_key(name))
             {
                 names.insert(name.into(), index);
-                (list.grown_in, list.shared) = (self.fields, None);
+                list.unshared += 1;
             }
             if let Some(names) = list.partial.take_if(|names| names.len() as u64 >= size) {
                 list.shared = Some(share(&names, self.seed, &self.account)?);
@@ -220,8 +235,8 @@ impl NamesReader {
     #[inline]
     pub fn of_next_key(&mut self) -> Option<SharedNames> {
         let list = &mut self.lists[self.upcoming.pop_front()??];
-        // Each state of a list that still grows would serve only a hash or two.
-        if list.shared.is_none() && list.grown_in != self.fields {
+        if list.is_new_state_due() {
+            (list.unshared, list.missed) = (0, 0);
             list.shared = share(list.partial.as_ref()?, self.seed, &self.account);
             list.partial.take_if(|_| list.shared.is_none());
         }
@@ -263,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn sources_add_to_one_list_which_is_shared_once_it_stops_growing() {
+    fn sources_add_to_one_list_which_is_shared_once_that_pays() {
         let reader = &mut NamesReader::new(HashSeed(1), Arc::default());
         assert_eq!(names_of(reader, &FIELD).unwrap(), ["c", "", ""]);
         assert_eq!(
@@ -276,6 +291,44 @@ mod tests {
             ["zab", "c"]
         );
         assert_eq!(names_of(reader, &[8, 0, 2]), None);
+    }
+
+    /// The number of names in all states of a list of 101, and the number of names that its hashes have to store themselves. Each of the 300
+    /// hashes has about `percent` of the first 100 names, and a chunk of its own.
+    fn names_kept(percent: u64) -> (usize, usize) {
+        let mut reader = NamesReader::new(HashSeed(1), Arc::default());
+        let (mut random, mut is_added) = (engine::random::Random::new(1), [false; 100]);
+        let (mut states, mut own) = (std::collections::BTreeSet::new(), 0);
+        for _ in 0..300 {
+            let names = Vec::from_iter((0..100_u8).filter(|_| random.below(100) < percent));
+            let is_new = |name: &u8| !std::mem::replace(&mut is_added[usize::from(*name)], true);
+            let added = Vec::from_iter(names.iter().copied().filter(is_new));
+            let mut field = Vec::new();
+            let mut writer = plain(&mut field);
+            for number in [7, 1, 1, 50, 101, added.len() as u64] {
+                writer.number(number);
+            }
+            for name in added {
+                writer.number(name.into());
+                writer.number(1);
+                writer.raw(&[name]);
+            }
+            writer.number(1);
+            reader.take(&field).expect("the field is well formed");
+            let state = reader.of_next_key();
+            let shared = Vec::from_iter(state.iter().flat_map(SharedNames::iter)).concat();
+            own += names.iter().filter(|name| !shared.contains(name)).count();
+            states.insert(shared.len());
+        }
+        (states.into_iter().sum(), own)
+    }
+
+    #[test]
+    fn a_list_that_stays_incomplete_takes_the_memory_of_a_few_lists() {
+        for percent in [1, 3, 10, 30, 60, 100] {
+            let (shared, own) = names_kept(percent);
+            assert!(shared <= 300 && own <= 300, "{percent} %: {shared}, {own}");
+        }
     }
 
     proptest! {
