@@ -92,15 +92,24 @@ impl Databases {
         })
     }
 
-    /// The database with which a snapshot goes on. It stays with one, as a search for each step would cost keys times databases.
+    /// The database with which a snapshot goes on. It stays with one database, and then takes the following one, as a search of all
+    /// would cost the square of their number.
     pub(super) fn next_to_walk(&mut self) -> Option<&mut Database> {
-        let is_walking = |index: &usize| self.all[*index].is_walking();
-        let same = self
-            .walked
-            .filter(|index| is_walking(index) && !self.all[*index].awaits_cold());
-        self.changed = SEVERAL;
-        if let Some(same) = same {
-            return self.all.get_mut(same);
+        let is_ready = |index: &usize| {
+            let database = &self.all[*index];
+            database.is_walking() && !database.awaits_cold()
+        };
+        let following = |walked: usize| {
+            let place = self.in_use.partition_point(|db| (db.0 as usize) < walked);
+            let mut indexes = self.in_use[place..].iter().map(|db| db.0 as usize);
+            let is_between_entries = self.all[walked].walk_progress() == Progress::BetweenEntries;
+            indexes
+                .find(is_ready)
+                .filter(|index| *index == walked || is_between_entries)
+        };
+        if let Some(index) = self.walked.and_then(following) {
+            self.walked = Some(index);
+            return Some(&mut self[index]);
         }
         let indexes = self.in_use.iter().map(|db| db.0 as usize);
         let mut walking = indexes.filter(|index| self.all[*index].is_walking());
@@ -109,7 +118,16 @@ impl Databases {
             Some(index) == next || self.all[index].walk_progress() == Progress::BetweenEntries
         });
         self.walked = next.filter(|_| is_alone);
-        self.all.get_mut(next?)
+        Some(&mut self[next?])
+    }
+
+    /// Tells whether a snapshot is in the middle of a long entry of any database.
+    pub(super) fn walk_progress(&self) -> Progress {
+        if let Some(walked) = self.walked {
+            return self.all[walked].walk_progress();
+        }
+        let progress = self.in_use().map(Database::walk_progress).min();
+        progress.unwrap_or(Progress::BetweenEntries)
     }
 
     /// To be called when a database gets a partly saved entry from elsewhere.

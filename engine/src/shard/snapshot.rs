@@ -68,9 +68,8 @@ impl Shard {
 
     /// Tells whether the running snapshot is in the middle of a long entry of any database.
     pub fn walk_progress(&self) -> Progress {
-        let databases = self.databases.in_use().chain(&self.set_aside);
-        let progress = databases.map(Database::walk_progress).min();
-        progress.unwrap_or(Progress::BetweenEntries)
+        let aside = self.set_aside.iter().map(Database::walk_progress);
+        aside.fold(self.databases.walk_progress(), Progress::min)
     }
 
     /// Moves a value out of its key; see [`Database::remove_with_save`].

@@ -12,6 +12,7 @@ mod expiry_between_hops;
 mod fuzz;
 mod fuzz_links;
 mod growth;
+mod growth_of_databases;
 mod growth_of_waiters;
 mod half_closed;
 mod handover;
