@@ -69,6 +69,9 @@ impl Draft<'static> {
     /// # Errors
     /// Also `ResourceBusy`, if a running tool writes to `target`.
     pub fn claim(target: &Path) -> io::Result<Self> {
+        let above_target = folder_of(target).ancestors();
+        let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !folder.exists();
+        let missing = Vec::from_iter(above_target.take_while(is_missing));
         if let Some(above) = folder_of(target).parent() {
             std::fs::create_dir_all(above)?;
         }
@@ -81,6 +84,10 @@ impl Draft<'static> {
         let claim = Claim::take(&temp)?;
         let mut draft = Draft::begin(&RealDisk, target)?;
         draft.claim = Some(claim);
+        // A power cut could otherwise take away a new directory, with the finished draft in it.
+        for folder in missing {
+            RealDisk.sync_folder(folder_of(folder))?;
+        }
         Ok(draft)
     }
 }
