@@ -136,21 +136,20 @@ impl Sort {
         for key in &self.keys {
             row.values[key.column].push_rank(key.is_descending, &mut rank);
         }
-        self.push_stamp(row.written, &mut rank);
+        rank.extend(self.stamp(row.written));
         rank.extend_from_slice(&row.key);
         rank
     }
 
+    /// The part of a rank that follows the values of the keys. It decides between rows with equal values.
     #[inline]
-    pub(crate) fn push_stamp(&self, written: u64, rank: &mut Vec<u8>) {
-        rank.extend(
-            if self.puts_newest_first {
-                !written
-            } else {
-                written
-            }
-            .to_be_bytes(),
-        );
+    pub(crate) fn stamp(&self, written: u64) -> [u8; 8] {
+        let stamp = if self.puts_newest_first {
+            !written
+        } else {
+            written
+        };
+        stamp.to_be_bytes()
     }
 }
 

@@ -362,7 +362,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Most hits lose by their first number, for which no rank has to be made.
+    /// Most hits lose by their first number, or by their stamp and name if all have the same score. No rank has to be made for that.
     #[inline]
     fn loses_by_first_key(&self, hit: &Hit<'a>, sort: &Sort) -> bool {
         if let Some(key) = sort.keys.first()
@@ -372,7 +372,17 @@ impl<'a> Scan<'a> {
                 .number(&self.leg.loads[key.column], hit)
                 .map(ordered_bits)
         {
-            return (if key.is_descending { !bits } else { bits }) > cutoff;
+            let bits = if key.is_descending { !bits } else { bits };
+            if bits == cutoff
+                && sort.keys.len() == 1
+                && let Some((&stamp, name)) = self.cutoff[9..].split_first_chunk()
+            {
+                let documents = &self.contents.documents;
+                let by_stamp = sort.stamp(documents.facts[hit.id].written).cmp(&stamp);
+                let by_name = || documents.keys.get(hit.id).cmp(name);
+                return by_stamp.then_with(by_name).is_gt();
+            }
+            return bits > cutoff;
         }
         self.room == 0
     }
@@ -392,7 +402,8 @@ impl<'a> Scan<'a> {
             };
             value.push_rank(key.is_descending, &mut self.rank);
         }
-        sort.push_stamp(documents.facts[hit.id].written, &mut self.rank);
+        self.rank
+            .extend(sort.stamp(documents.facts[hit.id].written));
         self.rank.extend_from_slice(documents.keys.get(hit.id));
         budget.spend(work + self.rank.len() / 4);
         if !self.cutoff.is_empty() && self.rank >= self.cutoff
