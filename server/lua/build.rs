@@ -1,4 +1,4 @@
-//! Compiles Lua 5.1 from the crate `lua-src`, with a hash function that reads whole strings, a cheaper check for hooks, a
+//! Compiles Lua 5.1 from the crate `lua-src`, with a hash function that reads whole strings, shortcuts for frequent cases, a
 //! collector that keeps up with large objects, and a watch on the variables of libraries.
 //!
 //! Stock Lua hashes at most 32 bytes of a string. Long strings that differ elsewhere, such as the
@@ -103,11 +103,48 @@ const LONG_BRACKETS: [[&str; 2]; 1] = [[
     "#include \"lzio.h\"\n#undef LUA_COMPAT_LSTR",
 ]];
 
-/// A change of `lvm.c`, so that the search for a field by its name needs no call.
-const FIELD_READS: [[&str; 2]; 1] = [[
-    "const TValue *res = luaH_get(h, key);",
-    "const TValue *res = ttisstring(key) ? luaH_getstr(h, rawtsvalue(key)) : luaH_get(h, key);",
-]];
+/// Changes of `lvm.c` that use `tables.h`.
+const TABLE_SHORTCUTS: [[&str; 2]; 5] = [
+    [
+        "void luaV_execute (",
+        "#include \"tables.h\"\nvoid luaV_execute (",
+    ],
+    [
+        "Protect(luaV_gettable(L, &g, rb, ra));",
+        "read_table(&g, rb);",
+    ],
+    [
+        "Protect(luaV_gettable(L, RB(i), RKC(i), ra));",
+        "read_table(RB(i), RKC(i));",
+    ],
+    [
+        "Protect(luaV_gettable(L, rb, RKC(i), ra));",
+        "read_table(rb, RKC(i));",
+    ],
+    [
+        "Protect(luaV_settable(L, ra, RKB(i), RKC(i)));",
+        "write_table(RKB(i), RKC(i));",
+    ],
+];
+
+/// A change of `lobject.c` that uses `numbers.h`.
+const NUMBER_READS: [[&str; 2]; 1] = [["lua_str2number(s, &endptr)", "parse_decimal(s, &endptr)"]];
+
+/// A change of `lvm.c` that uses `numbers.h`.
+const NUMBER_WRITES: [[&str; 2]; 1] = [["lua_number2str(s, n)", "write_number(s, n)"]];
+
+/// Changes of `lstrlib.c`, so that a plain `%d` or `%s` needs no `sprintf`. Lua has turned `%d` into `%ld` by then.
+const PLAIN_FORMATS: [[&str; 2]; 2] = [
+    [
+        "sprintf(buff, form, (LUA_INTFRM_T)luaL_checknumber(L, arg));",
+        "{ LUA_INTFRM_T number = (LUA_INTFRM_T)luaL_checknumber(L, arg); \
+         if (form[1] == 'l') write_integer(buff, number); else sprintf(buff, form, number); }",
+    ],
+    [
+        "sprintf(buff, form, s);",
+        "if (form[1] == 's') strcpy(buff, s); else sprintf(buff, form, s);",
+    ],
+];
 
 /// The start of the one file that is compiled. `luaconf.h` is read only once, so it has to define what any of Lua's files needs.
 /// `stdio.h` has to precede Lua's macro `getline`.
@@ -115,12 +152,14 @@ const PRELUDE: &str = r#"
 #define loslib_c
 #include <stdio.h>
 #include "long_strings.h"
+#include "numbers.h"
 #include "variables.h"
 "#;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo::rerun-if-changed=long_strings.h");
-    println!("cargo::rerun-if-changed=variables.h");
+    for header in ["long_strings.h", "numbers.h", "tables.h", "variables.h"] {
+        println!("cargo::rerun-if-changed={header}");
+    }
     let out = PathBuf::from(env::var("OUT_DIR")?);
     let source = find_source(&out.join("stock"))?;
     // Within one file the compiler inlines the small functions for tables, strings and memory into the interpreter.
@@ -130,11 +169,14 @@ fn main() -> Result<(), Box<dyn Error>> {
             Some("lapi.c") => NATIVE_WRITES.to_vec(),
             Some("lgc.c") => [COLLECTOR_PACE, LIBRARY_MARKS].concat(),
             Some("llex.c") => LONG_BRACKETS.to_vec(),
+            Some("lobject.c") => NUMBER_READS.to_vec(),
             Some("lstring.c") => vec![[STOCK_STEP, OUR_STEP]],
+            Some("lstrlib.c") => PLAIN_FORMATS.to_vec(),
             Some("lvm.c") => [
                 &HOOK_CHECK[..],
                 &INSTRUCTION_WRITES,
-                &FIELD_READS,
+                &TABLE_SHORTCUTS,
+                &NUMBER_WRITES,
                 &COLLATION,
             ]
             .concat(),

@@ -209,3 +209,60 @@ fn only_writes_to_objects_of_the_library_make_it_stateful() {
         assert_eq!(machine.is_call_stateful(), is_stateful, "{code}");
     }
 }
+
+/// The reply of a script that may pause.
+fn final_reply(text: &str) -> String {
+    let mut host = TestHost::default();
+    let mut turn = begin(text, &mut host);
+    while let Turn::Paused(running, _) = turn {
+        turn = running.go_on(b"", &mut host);
+    }
+    reply(turn)
+}
+
+/// A space behind a number, and a width in a format, lead to the C library.
+#[test]
+fn shortcuts_convert_numbers_as_the_c_library_does() {
+    let text = r"
+        local function check(text)
+            local number, expected = tonumber(text), tonumber(text .. ' ')
+            assert(number == expected, text)
+            if not number then return end
+            assert(1 / number == 1 / expected and text + 0 == expected, text)
+            assert(tostring(number) == ('%.14g'):format(number) and number .. '' == tostring(number), text)
+            assert(('%d|%s'):format(number, text) == ('%1d|%1s'):format(number, text), text)
+        end
+        for text in ('0 -0 -0.0 . - -. 1. .5 1.5.2 1e3 0x10 007 +1 1- 99999999999999 100000000000000 9223372036854775807'
+            .. ' -9223372036854775808 9007199254740993 0.1 0.000000000000001 999999999999999.5'):gmatch('%S+') do check(text) end
+        math.randomseed(1)
+        for _ = 1, 5000 do
+            local text = math.random(2) == 1 and '-' or ''
+            local point = math.random(30)
+            for place = 1, math.random(18) do
+                text = text .. (place == point and '.' or '') .. string.char(47 + math.random(10))
+            end
+            check(text)
+        end
+        return ('%s'):format('a\0b')";
+    assert_eq!(final_reply(text), "$1\r\na\r\n");
+}
+
+#[test]
+fn shortcuts_for_tables_respect_metamethods_and_odd_keys() {
+    let text = "
+        local writes = {}
+        local far = setmetatable({near = 'far'}, {__index = function(_, key) return 'no ' .. key end})
+        local all = setmetatable({1, nil, 3, own = false}, {__index = far, __newindex = function(_, key) writes[#writes + 1] = key end})
+        all[1], all.own = 'one', all.own == false and 'own'
+        all[2] = 'hole'
+        all.new = 'new'
+        all[3] = nil
+        all[3] = 'again'
+        local plain = {1, nil, 3}
+        plain[2], plain[1.5], plain[0], plain[2^32 + 1] = 2, 'half', 'zero', 'large'
+        assert(plain[0/0] == nil and not pcall(function() plain[0/0] = 1 end))
+        return table.concat({all[1], all[2], all[3], all.own, all.near, all.new, table.concat(writes), table.concat(plain),
+            plain[1.5], plain[0], plain[2^32 + 1]}, ',')";
+    let expected = "one,no 2,no 3,own,far,no new,2new3,123,half,zero,large";
+    assert_eq!(final_reply(text).lines().nth(1), Some(expected));
+}

@@ -8,7 +8,6 @@
 
 mod base;
 mod coroutines;
-mod numbers;
 mod pattern;
 mod strings;
 mod tables;
@@ -35,8 +34,6 @@ use for_lua;
 /// Library, name and replacement. Each gets the original as its first upvalue.
 const REPLACEMENTS: &[(&str, &str, ffi::lua_CFunction)] = &[
     ("_G", "collectgarbage", for_lua!(base::collect_garbage)),
-    ("_G", "tonumber", for_lua!(numbers::tonumber)),
-    ("_G", "tostring", for_lua!(numbers::tostring)),
     ("_G", "unpack", for_lua!(tables::unpack)),
     ("_G", "xpcall", for_lua!(base::xpcall)),
     ("coroutine", "create", for_lua!(coroutines::create)),
