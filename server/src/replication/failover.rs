@@ -173,7 +173,7 @@ pub(crate) fn abort_failover_for(context: &mut CoreContext, waiting: Waiting) {
 }
 
 /// Returns false if no failover was in progress.
-fn abort_failover(core: &mut ServerCore, why: &str) -> bool {
+pub(super) fn abort_failover(core: &mut ServerCore, why: &str) -> bool {
     let was = std::mem::take(&mut *core.context.process.replication.failover());
     match was {
         Failover::Idle => return false,

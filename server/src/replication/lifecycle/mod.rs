@@ -4,6 +4,7 @@
 pub(crate) mod gates;
 pub(crate) mod versions;
 
+use super::failover::abort_failover;
 use super::named_primary::begin_corrections;
 use super::replica::link::history::dismiss_replicas;
 use super::replica::role::{Requester, change_role, record_in_role};
@@ -294,10 +295,11 @@ fn tick(core: &mut ServerCore) {
 }
 
 fn carry_out(core: &mut ServerCore, action: Action) {
-    let (now, context) = (core.context.steady, &mut core.context);
     match action {
-        Action::Settle => settle(context),
+        Action::Settle => settle(&mut core.context),
         Action::Fetch((host, port)) => {
+            // During a FAILOVER, the link would ask the source to take over, although that replica must not be promoted.
+            abort_failover(core, "This primary has to fetch newer data first");
             let host = host.as_str().into();
             let source = Primary { host, port };
             let peer = shown(&source);
@@ -305,9 +307,9 @@ fn carry_out(core: &mut ServerCore, action: Action) {
                 peer,
                 "This primary fetches the newer data of its replica {peer}"
             );
-            core.replication.life.fetching_since = Some(now);
+            core.replication.life.fetching_since = Some(core.context.steady);
             change_role(
-                context,
+                &mut core.context,
                 Some(source),
                 Requester::feature("fetch"),
                 Waiting::NoReply,
