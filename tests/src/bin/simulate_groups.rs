@@ -9,6 +9,9 @@ use std::process::ExitCode;
 
 use darter_tests::simulation::groups::runner::{self, RUN_HERE, Report};
 
+/// Number of seeds whose lines are printed together, so that a long run which is interrupted has shown most of its results.
+const BATCH: u16 = 500;
+
 fn main() -> ExitCode {
     let arguments = Vec::from_iter(std::env::args().skip(1));
     let arguments = Vec::from_iter(arguments.iter().map(String::as_str));
@@ -36,26 +39,21 @@ fn run(arguments: &[&str]) -> Option<Vec<Report>> {
         [seeds] => seeds,
         _ => return None,
     };
-    let reports = match seeds.split_once("..") {
-        Some((first, end)) => runner::run_all(&program, first.parse().ok()?..end.parse().ok()?),
-        None => {
-            let seed = seeds.parse().ok()?;
-            vec![(seed, runner::reduce(&program, seed))]
-        }
+    let Some((first, end)) = seeds.split_once("..") else {
+        let seed = seeds.parse().ok()?;
+        return Some(vec![print(seed, runner::reduce(&program, seed))]);
     };
-    for (
-        seed,
-        Report {
-            violation,
-            figures,
-            story,
-        },
-    ) in &reports
-    {
-        let verdict = violation
-            .as_ref()
-            .map_or("ok".to_owned(), ToString::to_string);
-        println!("{story}{seed} {verdict} ({figures})");
-    }
-    Some(reports.into_iter().map(|(_, report)| report).collect())
+    let (first, end): (u64, u64) = (first.parse().ok()?, end.parse().ok()?);
+    let batches = (first..end).step_by(BATCH.into());
+    let reports = batches.flat_map(|first| {
+        runner::run_all(&program, first..end.min(first.saturating_add(BATCH.into())))
+    });
+    Some(reports.map(|(seed, report)| print(seed, report)).collect())
+}
+
+fn print(seed: u64, report: Report) -> Report {
+    let verdict = report.violation.as_ref();
+    let verdict = verdict.map_or("ok".to_owned(), ToString::to_string);
+    println!("{}{seed} {verdict} ({})", report.story, report.figures);
+    report
 }
